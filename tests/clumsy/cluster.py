@@ -4,17 +4,16 @@ A copy of a cluster would need its addresses, so these claims are cashed on the 
 """
 
 import itertools
-import json
 import os
 import random
 import subprocess
-import sys
 import time
 from pathlib import Path
 
 from client import BUCKET, Client
+from local_cluster import LocalCluster
 from machine import TIMERS
-from paths import BINARY, CLUSTER_SCRIPT
+from paths import BINARY
 from play import AREAS, POLL_INTERVAL_SECONDS, RECOVERY_SECONDS, Claim, Mistake, Operator, Repertoire
 from remedies import has_findings
 from shell import Shell, quoted
@@ -31,16 +30,16 @@ DESTINATION = "CAIRN_BACKUP_DESTINATION"
 class ClusterOperator(Operator):
     def __init__(self, seed: int, shell: Shell) -> None:
         super().__init__(seed, shell, ACTIONS, CLAIMS)
-        self.directory = shell.directory / "cluster"
         first_port = FIRST_PORT + seed % PORT_RANGES * PORTS_PER_SEED
-        self.environment = {
+        environment = {
             "PATH": os.environ["PATH"],
             "HOME": str(shell.directory),
-            "CAIRN_BIN": str(BINARY),
             "CLUSTER_PORTS": f"{first_port}-{first_port + PORTS_PER_SEED - 1}",
             "CLUSTER_KEEP_SESSION": "1",
             **TIMERS,
         }
+        # Commands go through `script` and `admin` below, so that the transcript has them.
+        self.cluster = LocalCluster(shell.directory / "cluster", environment=environment)
         # Processes that the operator has stopped, and those that it has removed for good.
         self.down: set[str] = set()
         self.removed: set[str] = set()
@@ -67,39 +66,34 @@ class ClusterOperator(Operator):
         self.recover()
 
     def close(self) -> None:
-        if (self.directory / "cluster.json").exists():
+        if self.cluster.file.exists():
             with self.shell.kept_on_failure():
-                self.script("kill", *(process["name"] for process in self.state()["processes"]))
+                self.script("kill", *(process["name"] for process in self.cluster.processes()))
 
     def new_place(self, name: str) -> Path:
         return self.shell.directory / f"{name}{next(self.numbers)}"
 
     def script(self, *arguments: object, **variables: str) -> None:
         """Runs `deploy/local/cluster`, which must succeed."""
-        words = ["--dir", str(self.directory), *map(str, arguments)]
-        shown = quoted([*(f"{name}={value}" for name, value in variables.items()), "deploy/local/cluster", *words])
-        result = self.shell.call([sys.executable, CLUSTER_SCRIPT, *words], self.environment | variables, shown)
+        command = self.cluster.script_command(*map(str, arguments))
+        assignments = [f"{name}={value}" for name, value in variables.items()]
+        shown = quoted([*assignments, "deploy/local/cluster", "--dir", self.cluster.directory, *arguments])
+        result = self.shell.call(command, self.cluster.script_environment | variables, shown)
         if result.returncode:
             raise Violation("start", result.stderr.strip())
 
     def admin(self, *arguments: str, is_shown: bool = True) -> subprocess.CompletedProcess[str]:
-        words = ["admin", "--cluster", self.directory / "cluster.json", *arguments]
-        return self.shell.call([BINARY, *words], self.environment, f"cairn {quoted(words)}" if is_shown else "")
-
-    def state(self) -> dict:
-        return json.loads((self.directory / "cluster.json").read_text())
+        command = self.cluster.admin_command(*arguments)
+        shown = f"cairn {quoted(command[1:])}" if is_shown else ""
+        return self.shell.call(command, self.cluster.script_environment, shown)
 
     def running(self, role: str = "") -> list[str]:
-        names = [process["name"] for process in self.state()["processes"]]
-        return [name for name in names if name.startswith(role) and name not in self.down | self.removed]
-
-    def process(self, name: str) -> dict:
-        return next(process for process in self.state()["processes"] if process["name"] == name)
+        names = [process["name"] for process in self.cluster.processes(role)]
+        return [name for name in names if name not in self.down | self.removed]
 
     def client(self) -> Client:
-        state = self.state()
-        gateway = self.process((self.running("gateway") or ["gateway-1"])[0])
-        return Client(gateway["address"], 0, state["access_key"], state["secret_key"])
+        gateway = self.cluster.process((self.running("gateway") or ["gateway-1"])[0])
+        return Client(gateway["address"], 0, self.cluster.access_key, self.cluster.secret_key)
 
     def status(self) -> Status:
         return Status(lambda: self.admin("status", "--json", is_shown=False))
@@ -118,7 +112,7 @@ class ClusterOperator(Operator):
         return not has_findings(status)
 
     def has_outdated_members(self) -> bool:
-        return set(self.state()["first"]) <= self.removed
+        return set(self.cluster.description()["first"]) <= self.removed
 
     def correct_members(self) -> None:
         """Writes the present metadata nodes into all configuration files."""
@@ -141,8 +135,8 @@ class ClusterOperator(Operator):
         self.mistakes.append(Mistake(f"{' and '.join(names)} down", lambda: self.start(*names)))
 
     def is_ready(self, name: str) -> bool:
-        command = [BINARY, "healthcheck", "--console-address", self.process(name)["admin"]]
-        return self.shell.call(command, self.environment).returncode == 0
+        command = [BINARY, "healthcheck", "--console-address", self.cluster.process(name)["admin"]]
+        return self.shell.call(command, self.cluster.script_environment).returncode == 0
 
     def becomes_ready(self, name: str) -> bool:
         deadline = time.monotonic() + RECOVERY_SECONDS / 3
@@ -184,7 +178,7 @@ def replace_metadata_nodes(operator: ClusterOperator) -> None:
         if operator.has_outdated_members():
             # The new node could not find the cluster.
             operator.correct_members()
-        operator.script("add", "meta", "--zone", operator.process(old)["zone"])
+        operator.script("add", "meta", "--zone", operator.cluster.process(old)["zone"])
         operator.recover()
         if operator.admin("remove-node", old).returncode:
             raise Violation("command", f"remove-node fails\nstatus: {operator.status()}")

@@ -22,7 +22,7 @@ SOME_NODES = "only some metadata nodes have backup.destination"
 
 
 def has_backup(operator: ClusterOperator) -> bool:
-    return "backup.destination" in operator.state()["settings"]
+    return "backup.destination" in operator.cluster.description()["settings"]
 
 
 def is_at_ease(operator: ClusterOperator) -> bool:
@@ -119,8 +119,8 @@ def lose_everything(operator: ClusterOperator) -> None:
 def get_new_machines(operator: ClusterOperator) -> None:
     """Writes the files of a cluster with another layout, and with the operator's copy of the master key."""
     scrap = operator.new_place("cluster-lost")
-    operator.shell.run(f"mv {operator.directory} {scrap}; mkdir {operator.directory}")
-    operator.shell.run(f"cp -p {scrap}/master.key {operator.directory}")
+    operator.shell.run(f"mv {operator.cluster.directory} {scrap}; mkdir {operator.cluster.directory}")
+    operator.shell.run(f"cp -p {scrap}/master.key {operator.cluster.directory}")
     operator.removed.clear()
     nodes, disks, profile = operator.random.choice(LAYOUTS)
     size = ["--meta", operator.random.choice((1, 3)), "--storage", nodes, "--gateways", 1, "--profile", profile]
@@ -129,8 +129,8 @@ def get_new_machines(operator: ClusterOperator) -> None:
 
 
 def run_restore(operator: ClusterOperator, node: str, *arguments: object) -> subprocess.CompletedProcess[str]:
-    words = ["restore", "--config", operator.process(node)["config"], *map(str, arguments)]
-    return operator.shell.call([BINARY, *words], operator.environment, f"cairn {quoted(words)}")
+    words = ["restore", "--config", operator.cluster.process(node)["config"], *map(str, arguments)]
+    return operator.shell.call([BINARY, *words], operator.cluster.script_environment, f"cairn {quoted(words)}")
 
 
 def must_refuse(operator: ClusterOperator, reason: str, *arguments: object) -> None:
@@ -154,7 +154,7 @@ def wipe(operator: ClusterOperator, role: str) -> None:
     """Kills the processes of a role, and empties their directories."""
     names = operator.running(role)
     operator.script("kill", *names)
-    directories = [directory for name in names for directory in operator.process(name)["data"]]
+    directories = [directory for name in names for directory in operator.cluster.process(name)["data"]]
     operator.shell.run(f"find {quoted(directories)} -mindepth 1 -delete")
 
 
@@ -176,7 +176,7 @@ def restore_after_a_start(operator: ClusterOperator, point_ms: int) -> None:
 
 def restore_in_any_order(operator: ClusterOperator, point_ms: int) -> None:
     """Begins with a wrong key, while other processes of the new cluster are waiting already."""
-    key_file = operator.directory / "master.key"
+    key_file = operator.cluster.master_key
     operator.shell.run(f"cp -p {key_file} safe.key; echo {operator.random.randbytes(32).hex()} > {key_file}")
     must_refuse(operator, "the master key is wrong", "--point", point_ms)
     operator.shell.run(f"cp -p safe.key {key_file}")
@@ -219,7 +219,7 @@ def restored_server(operator: ClusterOperator, point_ms: int) -> Iterator[tuple[
     root = operator.new_place("server")
     configuration = Configuration([root / "disk"], root / "master.key", {DESTINATION: str(operator.backup)})
     server = Machine(operator.shell, root.name, root, root, configuration)
-    operator.shell.run(f"cp -p {operator.directory}/master.key {root}")
+    operator.shell.run(f"cp -p {operator.cluster.master_key} {root}")
 
     def restore() -> str | None:
         result = server.cairn("restore", "--from", operator.backup, "--point", point_ms, *configuration.arguments())

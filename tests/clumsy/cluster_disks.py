@@ -34,7 +34,7 @@ def pull(operator: ClusterOperator, disks: list[tuple[str, str]]) -> Callable[[]
     paths = [path for _, path in disks]
     operator.halt(*nodes)
     operator.shell.run("; ".join(f"mv {path} {path}.pulled" for path in paths))
-    if left := [node for node in nodes if any(Path(path).exists() for path in operator.process(node)["data"])]:
+    if left := [node for node in nodes if any(Path(path).exists() for path in operator.cluster.process(node)["data"])]:
         operator.start(*left)
 
     def put_back() -> None:
@@ -46,7 +46,7 @@ def pull(operator: ClusterOperator, disks: list[tuple[str, str]]) -> Callable[[]
 
 
 def may_get_second_disks(operator: ClusterOperator) -> bool:
-    is_free = not operator.mistakes and not operator.state()["profile"]
+    is_free = not operator.mistakes and not operator.cluster.description()["profile"]
     return is_free and len(disks_in_service(operator)) == len(operator.running("storage"))
 
 
@@ -62,7 +62,7 @@ def add_disks_and_follow_the_hint(operator: ClusterOperator) -> None:
         return re.findall(r"`cairn admin (convert --all --profile [^`]+)`", " ".join(status.field("hints") or []))
 
     for node in operator.running("storage"):
-        path = operator.directory / node / "added"
+        path = operator.cluster.directory / node / "added"
         operator.shell.run(f"mkdir {path}")
         must(operator, "add-disk", node, str(path))
     operator.expect(read_command, "unnoticed", "each node has two disks, but no hint names a better profile")
@@ -100,7 +100,7 @@ def read_zones(operator: ClusterOperator, status: Status) -> tuple[str, ...] | N
 
 
 def lose_a_zone(operator: ClusterOperator, roles: tuple[str, ...]) -> str | None:
-    zones = {name: operator.process(name)["zone"] for role in roles for name in operator.running(role)}
+    zones = {name: operator.cluster.process(name)["zone"] for role in roles for name in operator.running(role)}
     # A zone is drawn as often as it has nodes.
     zone = operator.random.choice(list(zones.values()))
     names = [name for name in zones if zones[name] == zone]

@@ -48,7 +48,7 @@ def give_access(page: Page) -> None:
 
 def find_a_fault(page: Page, cluster: Cluster) -> None:
     page.goto("cluster")
-    cluster.run("kill", cluster.processes("storage")[2]["name"])
+    cluster.script("kill", cluster.processes("storage")[2]["name"])
     sentence = page.get_by_role("banner").get_by_role("link", name="Storage node unreachable")
     expect(sentence).to_be_visible()
     page.goto("nodes")

@@ -14,7 +14,8 @@ from urllib.parse import urlsplit
 import boto3
 import dev_server
 from botocore.config import Config
-from paths import BINARY, CLUSTER_SCRIPT
+from local_cluster import LocalCluster
+from paths import BINARY
 
 REGION = "us-east-1"
 ROOT_ARN = "arn:aws:iam::000000000000:root"
@@ -115,37 +116,17 @@ class DevServer(dev_server.DevServer, Server):
         )
 
 
-class Cluster:
-    """Cluster of deploy/local/cluster, which runs within a `with` block."""
+class Cluster(LocalCluster):
+    """Cluster with the clients of `Server` for each gateway."""
 
-    def __init__(self, directory: Path, *arguments: str, env: Mapping[str, str] | None = None) -> None:
-        self.directory = directory
-        self.arguments = arguments
-        self.env = {"CAIRN_BIN": str(BINARY), **(env or {})}
-
-    def __enter__(self):
-        try:
-            self.run("up", *self.arguments)
-        except BaseException:
-            self.__exit__()
-            raise
-        return self
+    def __init__(self, directory: Path, *options: str, env: Mapping[str, str] | None = None) -> None:
+        super().__init__(directory, *options, environment=environment(env or {}))
 
     def __exit__(self, *exception: object) -> None:
-        self.run("kill", *(process["name"] for process in self.description()["processes"]))
-
-    def run(self, *arguments: str) -> str:
-        return output([CLUSTER_SCRIPT, "--dir", self.directory, *arguments], self.env)
-
-    def description(self) -> dict[str, Any]:
-        return json.loads((self.directory / "cluster.json").read_text())
-
-    def processes(self, role: str) -> list[dict[str, Any]]:
-        return [process for process in self.description()["processes"] if process["role"] == role]
+        self.kill_all()
 
     @property
     def gateways(self) -> list[Server]:
-        description = self.description()
-        root = Person("root", description["access_key"], description["secret_key"])
+        root = Person("root", self.access_key, self.secret_key)
         gateways = self.processes("gateway")
         return [Server(f"http://{gateway['address']}", f"http://{gateway['admin']}/", root) for gateway in gateways]

@@ -84,7 +84,7 @@ def test_operator_finds_cause_in_one_click_and_disk_in_two(start_cluster: Callab
     fill(gateway)
     disk = max(gateway.admin("disks"), key=lambda disk: disk["live_bytes"])
     killed = datetime.now(UTC).replace(microsecond=0)
-    cluster.run("kill", disk["node"])
+    cluster.script("kill", disk["node"])
     page = browsers.open(gateway, gateway.root)
     sentence = page.get_by_role("link", name=f"Storage node unreachable: {disk['node']}")
     reload_until(page, sentence)
@@ -113,7 +113,7 @@ def test_effects_are_folded_away_and_a_drain_ends_the_wait(start_cluster: Callab
     cluster = start_cluster(*SMALL, "--gateways", "1")
     gateway = cluster.gateways[0]
     fill(gateway)
-    cluster.run("kill", "storage-1")
+    cluster.script("kill", "storage-1")
     page = browsers.open(gateway, gateway.root)
     page.goto("cluster")
     effects = page.locator("summary").filter(has_text="Objects with less redundancy")
@@ -134,7 +134,7 @@ def test_header_of_an_idle_page_follows_the_cluster(start_cluster: Callable[...,
     page = browsers.open(cluster.gateways[0], cluster.gateways[0].root)
     page.goto("./")
     for process, sentence in (("storage-1", "Storage node unreachable: storage-1"), ("gateway-1", "Health unknown")):
-        cluster.run("kill", process)
+        cluster.script("kill", process)
         expect(page.get_by_role("link", name=sentence)).to_be_visible(timeout=120_000)
 
 
@@ -269,7 +269,7 @@ def test_disks_and_nodes_are_added_drained_and_removed(start_cluster: Callable[.
     gateway.admin("drain", node, "--wait")
     change(disk, "Remove disk")
     assert shown_command(page).startswith(f"cairn admin remove-disk {disk}")
-    cluster.run("kill", node)
+    cluster.script("kill", node)
     change(node, "Remove node")
     expect(notice(page)).to_contain_text(node)
     assert node not in disks("node").values()
@@ -285,7 +285,7 @@ def test_activity_counts_each_gateway_once(start_cluster: Callable[..., Cluster]
     for gateway in (first, second, second):
         with pytest.raises(ClientError):
             gateway.client("s3").list_objects_v2(Bucket="absent")
-    cluster.run("kill", "storage-1")
+    cluster.script("kill", "storage-1")
 
     page.goto("activity")
     expect(fact(page, "Client errors")).to_have_text(str(before + 3))
@@ -309,7 +309,7 @@ def test_leader_moves_and_pages_outlast_the_quorum(start_cluster: Callable[..., 
     assert shown_command(page) == f"cairn admin transfer-leader 0 {leader}"
     assert gateway.admin("groups")[0]["term"] > group["term"]
 
-    cluster.run("kill", "meta-1", "meta-2")
+    cluster.script("kill", "meta-1", "meta-2")
     page.goto("nodes")
     expect(rows(page, "Nodes").filter(has_text="Down")).to_have_count(2)
     expect(page.get_by_role("region", name="Capacity")).to_contain_text("cannot be read")

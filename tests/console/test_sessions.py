@@ -127,7 +127,7 @@ def test_concurrent_sign_outs_reach_all_gateways_and_root_gets_in_without_metada
             wait_until(lambda copy=copy: not copy.is_signed_in(), "the session ends", timeout_seconds=TIMEOUT_SECONDS)
     assert bystander.is_signed_in()
 
-    cluster.run("kill", cluster.processes("meta")[0]["name"])
+    cluster.script("kill", cluster.processes("meta")[0]["name"])
     root = Visitor(gateway, gateway.root)
     assert root.get("cluster").status == 200
     assert not copies[0].is_signed_in()

@@ -64,9 +64,9 @@ def test_history_outlasts_a_restart_and_gives_a_forecast(
         return trend and len(trend["points"]) > 1
 
     wait_until(is_sampled, "a sample is stored", timeout_seconds=TIMEOUT_SECONDS, interval_seconds=1)
-    cluster.run("down")
+    cluster.script("down")
     offset.write_text("+0")
-    cluster.run("up")
+    cluster.script("up")
     s3 = gateway.client("s3")
     s3.put_object(Bucket="data", Key="a", Body=bytes(4 * MIB))
     gateway.admin("bucket", "quota", "data", "--bytes", "13MiB")

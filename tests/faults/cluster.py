@@ -1,9 +1,8 @@
-"""Cluster of processes that `deploy/local/cluster` creates, and that the scenarios kill and restart."""
+"""Cluster with disks of its own, whose processes the scenarios kill and restart."""
 
 import contextlib
 import json
 import os
-import re
 import shutil
 import signal
 import subprocess
@@ -14,8 +13,8 @@ from pathlib import Path
 from typing import Any
 
 from disks import Disk
-from loopback import HTTP
-from paths import BINARY, CLUSTER_SCRIPT
+from local_cluster import LocalCluster
+from paths import BINARY
 from s3 import BUCKET, GIB, Gateway
 from waiting import wait_until
 
@@ -36,23 +35,20 @@ class Shape:
     settings: dict[str, object] = field(default_factory=dict)
 
 
-class Cluster:
+class Cluster(LocalCluster):
     """Cluster under `directory`. `close` must be called even if `create` fails."""
 
     def __init__(self, directory: Path, shape: Shape) -> None:
-        self.directory, self.shape = directory, shape
+        super().__init__(directory)
+        self.shape = shape
         self.disks: dict[str, list[Disk]] = {}
-        self.processes: dict[str, dict[str, Any]] = {}
-        self.state: dict[str, Any] = {}
+        # Contents of cluster.json, but with the ids of the processes that `start` has run without the script.
+        self.state: dict[str, Any] = {"processes": []}
         # Processes that `names` leaves out, so that they get no further faults.
         self.spared: set[str] = set()
         # Additional variables with which `start` runs each process.
         self.variables: dict[str, dict[str, str]] = {}
         self.children: dict[str, subprocess.Popen[bytes]] = {}
-
-    @property
-    def master_key(self) -> Path:
-        return self.directory / "master.key"
 
     def write_files(self) -> None:
         """Creates the disks and the configuration, and starts nothing."""
@@ -78,7 +74,7 @@ class Cluster:
         return {member["node"] for group in self.admin("placement-groups") for member in group["members"]}
 
     def close(self) -> None:
-        self.kill(self.processes)
+        self.kill_all()
         for disks in self.disks.values():
             for disk in disks:
                 disk.unmount()
@@ -95,18 +91,21 @@ class Cluster:
         self.script("add", "storage", f"--disks={self.shape.disks_per_node}")
         return name
 
-    def script(self, *arguments: str) -> None:
-        result = subprocess.run([CLUSTER_SCRIPT, "--dir", self.directory, *arguments], capture_output=True, check=False)
-        assert result.returncode == 0, result.stderr.decode()
-        self.state = json.loads((self.directory / "cluster.json").read_text())
-        self.processes = {process["name"]: process for process in self.state["processes"]} | self.processes
+    def script(self, *arguments: str | Path) -> None:
+        known = {process["name"]: process for process in self.processes()}
+        super().script(*arguments)
+        saved = super().description()
+        self.state = saved | {"processes": [known.get(process["name"], process) for process in saved["processes"]]}
+
+    def description(self) -> dict[str, Any]:
+        return self.state
 
     def gateways(self, bucket: str = BUCKET) -> list[Gateway]:
-        keys = self.state["access_key"], self.state["secret_key"]
-        return [Gateway(self.processes[name]["address"], *keys, bucket) for name in self.names("gateway")]
+        addresses = (self.process(name)["address"] for name in self.names("gateway"))
+        return [Gateway(address, self.access_key, self.secret_key, bucket) for address in addresses]
 
     def names(self, role: str = "") -> list[str]:
-        return sorted(name for name in self.processes if name.startswith(role) and name not in self.spared)
+        return sorted({process["name"] for process in self.processes(role)} - self.spared)
 
     # --- processes
 
@@ -114,7 +113,7 @@ class Cluster:
         if name in self.children:
             return self.children[name].poll() is None
         try:
-            fields = Path(f"/proc/{self.processes[name]['pid']}/stat").read_text().rpartition(")")[2].split()
+            fields = Path(f"/proc/{self.process(name)['pid']}/stat").read_text().rpartition(")")[2].split()
         except (FileNotFoundError, ProcessLookupError):
             return False
         # The first thread is a zombie while the others still hold files and sockets.
@@ -123,7 +122,7 @@ class Cluster:
     def send(self, names: Iterable[str], number: signal.Signals) -> None:
         for name in filter(self.is_running, names):
             with contextlib.suppress(ProcessLookupError):
-                os.kill(self.processes[name]["pid"], number)
+                os.kill(self.process(name)["pid"], number)
 
     def kill(self, names: Iterable[str], number: signal.Signals = signal.SIGKILL) -> None:
         names = list(names)
@@ -132,9 +131,12 @@ class Cluster:
             lambda: not any(map(self.is_running, names)), f"{names} ended", timeout_seconds=90, interval_seconds=0.005
         )
 
+    def kill_all(self) -> None:
+        self.kill(process["name"] for process in self.processes())
+
     def environment(self) -> dict[str, str]:
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("CAIRN_")}
-        keys = {"CAIRN_ROOT_ACCESS_KEY": self.state["access_key"], "CAIRN_ROOT_SECRET_KEY": self.state["secret_key"]}
+        keys = {"CAIRN_ROOT_ACCESS_KEY": self.access_key, "CAIRN_ROOT_SECRET_KEY": self.secret_key}
         return inherited | keys
 
     def environment_of(self, name: str) -> dict[str, str]:
@@ -144,7 +146,7 @@ class Cluster:
         """Starts those that do not run. Unlike the script, it neither waits nor needs time of its own."""
         for name in names:
             if not self.is_running(name):
-                process = self.processes[name]
+                process = self.process(name)
                 with self.log(name).open("ab") as log:
                     command = [BINARY, process["role"], "--config", process["config"]]
                     environment = self.environment_of(name)
@@ -159,16 +161,13 @@ class Cluster:
         for name in names:
             wait_until(lambda name=name: is_ready(name), f"{name} is ready", timeout_seconds=120)
 
-    def log(self, name: str) -> Path:
-        return self.directory / "logs" / f"{name}.log"
-
     def keep_logs(self) -> None:
         with contextlib.suppress(OSError):
             logs = shutil.copytree(self.directory / "logs", f"{self.directory}-logs")
             print(f"  the logs of the cluster are in {logs}")
 
     def restore_command(self, *arguments: str) -> list[str | Path]:
-        return [BINARY, "restore", "--config", self.processes[self.names("meta")[0]]["config"], *arguments]
+        return [BINARY, "restore", "--config", self.process(self.names("meta")[0])["config"], *arguments]
 
     def restore(self, *arguments: str) -> str:
         """Runs `cairn restore` on the first metadata node, and returns its output."""
@@ -181,23 +180,14 @@ class Cluster:
 
     # --- what operators see
 
-    def console(self, name: str, path: str) -> str:
-        """Returns the body of a successful response, or an empty text."""
-        with (
-            contextlib.suppress(OSError),
-            HTTP.open(f"http://{self.processes[name]['admin']}{path}", timeout=5) as page,
-        ):
-            return page.read().decode()
+    def console(self, name: str, path: str, timeout_seconds: float = 5) -> str:
+        """Returns the body of a successful response, or an empty text. So a dead process adds 0 to a metric."""
+        with contextlib.suppress(OSError):
+            return super().console(name, path, timeout_seconds)
         return ""
 
-    def metric(self, names: Iterable[str], metric: str, label: str = "") -> float:
-        """Returns the sum of the series that have `label`, such as `group="1"`, in these processes."""
-        pattern = re.compile(rf"^{metric}(\{{.*\}})? (\S+)$", re.MULTILINE)
-        series = (match for name in names for match in pattern.findall(self.console(name, "/metrics")))
-        return sum(float(value) for labels, value in series if label in labels)
-
     def cpu_seconds(self, role: str = "") -> float:
-        stats = (Path(f"/proc/{self.processes[name]['pid']}/stat").read_text() for name in self.names(role))
+        stats = (Path(f"/proc/{self.process(name)['pid']}/stat").read_text() for name in self.names(role))
         ticks = (int(field) for stat in stats for field in stat.rpartition(")")[2].split()[11:13])
         return sum(ticks) / os.sysconf("SC_CLK_TCK")
 
@@ -208,9 +198,6 @@ class Cluster:
             ]
 
         return wait_until(leaders, f"group {group} has a leader", timeout_seconds=60)[0]
-
-    def admin_command(self, *arguments: str) -> list[str | Path]:
-        return [BINARY, "admin", "--cluster", self.directory / "cluster.json", *arguments]
 
     def try_admin(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         command, environment = self.admin_command(*arguments), self.environment()
@@ -257,8 +244,7 @@ def machines(shape: Shape, kind: type[Cluster] = Cluster) -> Iterator[Cluster]:
     cluster = kind(Path(tempfile.mkdtemp(prefix="cairn-faults-")), shape)
     try:
         yield cluster
-        for name in cluster.processes:
-            assert "panicked" not in cluster.log(name).read_text(), f"{name} has panicked"
+        cluster.assert_no_panic()
     except Exception:
         cluster.keep_logs()
         raise

@@ -23,7 +23,7 @@ def keys_of(batch: int) -> list[str]:
 
 def fill(cluster: Cluster, count: int) -> None:
     """Stores the objects with curl, because Python would need more CPU time than the cluster."""
-    keys = f"{cluster.state['access_key']}:{cluster.state['secret_key']}"
+    keys = f"{cluster.access_key}:{cluster.secret_key}"
     command = ["curl", "--silent", "--fail", "--noproxy", "*", "--retry", "10", "--request", "PUT", "--data", "x"]
     command += ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", keys, "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
     command += ["--parallel", "--parallel-immediate", "--parallel-max", str(WRITERS), "--write-out", "%{http_code}\n"]

@@ -31,8 +31,8 @@ def two_nodes_lost(run: Run) -> None:
     with run.cluster(Shape()) as (cluster, history):
         keys = history.store(run.scaled(64), 16 * MIB)
         healthy = read_rate(history, keys)
-        access = cluster.state["access_key"], cluster.state["secret_key"]
-        clients = [sdk.client(endpoint, *access) for endpoint in cluster.state["endpoints"]]
+        access = cluster.access_key, cluster.secret_key
+        clients = [sdk.client(endpoint, *access) for endpoint in cluster.endpoints]
         clients[0].create_bucket(Bucket="sdk")
         lost = run.chance.sample(cluster.names("storage"), 2)
         with sdk.Load(clients, "sdk") as load:
@@ -85,7 +85,7 @@ def slow_disk(run: Run) -> None:
 
         load.wait_for_writes(300)
         healthy = measure()
-        with disk.throttled(cluster.processes[name]["pid"], SLOW_IOPS):
+        with disk.throttled(cluster.process(name)["pid"], SLOW_IOPS):
             run.fire("slow-disk", name)
             start = time.monotonic()
             load.take_p99()

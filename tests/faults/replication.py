@@ -20,10 +20,10 @@ RULES = f"""<ReplicationConfiguration><Role>arn:aws:iam::000000000000:role/repli
 
 def shape_with_remote(second: Cluster) -> Shape:
     secret = second.directory / "secret"
-    secret.write_text(second.state["secret_key"])
+    secret.write_text(second.secret_key)
     remote = {
         "endpoint": f"http://{second.gateways()[0].address}",
-        "access_key": second.state["access_key"],
+        "access_key": second.access_key,
         "secret_key_file": secret,
     }
     return Shape(settings={f"replication.remotes.second.{key}": value for key, value in remote.items()})

@@ -23,7 +23,7 @@ QUICK_REMOVAL = {"workers.reclaim_interval_ms": 100, "storage.read_grace_ms": 0}
 
 
 def restore_metadata(cluster: Cluster, source: str) -> subprocess.CompletedProcess[str]:
-    command = [BINARY, "admin", "restore-metadata", "--config", cluster.processes["meta-1"]["config"], source]
+    command = [BINARY, "admin", "restore-metadata", "--config", cluster.process("meta-1")["config"], source]
     return subprocess.run(command, capture_output=True, text=True, check=False, env=cluster.environment())
 
 

@@ -16,10 +16,16 @@ class Server(Cluster):
     def write_files(self) -> None:
         paths = [self.directory / f"disk-{number + 1}" for number in range(self.shape.disks_per_node)]
         self.disks[NAME] = [self.shape.disk_type(path, self.shape.disk_bytes) for path in paths]
-        self.state = {"access_key": "operator", "secret_key": "secret-of-the-operator"}
         config = self.directory / "server.toml"
-        process = {"role": "serve", "config": config, "pid": None, "address": free_address(), "admin": free_address()}
-        self.processes[NAME] = process
+        process = {
+            "name": NAME,
+            "role": "serve",
+            "config": config,
+            "pid": None,
+            "address": free_address(),
+            "admin": free_address(),
+        }
+        self.state = {"access_key": "operator", "secret_key": "secret-of-the-operator", "processes": [process]}
         settings = {
             "serve.directories": [f"{path}/cairn" for path in paths],
             "serve.state_directory": self.directory / "state",
@@ -41,4 +47,4 @@ class Server(Cluster):
         return NAME
 
     def admin_command(self, *arguments: str) -> list[str | Path]:
-        return [BINARY, "admin", "--console-address", self.processes[NAME]["admin"], *arguments]
+        return [BINARY, "admin", "--console-address", self.process(NAME)["admin"], *arguments]

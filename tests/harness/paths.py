@@ -10,7 +10,6 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR") or REPOSITORY / "target").resol
 BUILT = TARGET / ("debug" if os.environ.get("BUILD_PROFILE") == "quick" else "release")
 BINARY = Path(os.environ.get("CAIRN_BIN") or BUILT / "cairn").resolve()
 IMAGE = Path(os.environ.get("CAIRN_IMAGE") or REPOSITORY / "target/image/cairn.tar.gz")
-CLUSTER_SCRIPT = REPOSITORY / "deploy/local/cluster"
 
 # Child processes use the same locations, even with another working directory or home.
 os.environ |= {"CAIRN_BIN": str(BINARY), "CAIRN_CACHE": str(CACHE)}

@@ -1,6 +1,5 @@
 """Scenarios that measure speed and memory. They need an otherwise idle machine."""
 
-import json
 import os
 import re
 import shutil
@@ -14,7 +13,7 @@ from pathlib import Path
 import sources
 from client import KIB, MIB, Client, in_parallel
 from destination import Cairn, run_import
-from paths import CLUSTER_SCRIPT
+from local_cluster import LocalCluster
 
 ROUNDS = 3
 # Allows for the variation of a peak between runs.
@@ -85,18 +84,16 @@ def gateway_peak_mib(source: Client, count: int) -> float:
     """Imports into a new cluster, whose gateway runs the import but stores neither metadata nor objects."""
     bucket = f"data-{count}"
     fill(source, bucket, count, KIB)
-    script, description = [CLUSTER_SCRIPT, "--dir", bucket], Path(bucket, "cluster.json")
-    try:
-        subprocess.run([*script, "up", "--meta=1", "--storage=1", "--gateways=1"], stdout=subprocess.PIPE, check=True)
-        (pid,) = (one["pid"] for one in json.loads(description.read_text())["processes"] if one["role"] == "gateway")
+    with LocalCluster(Path(bucket), "--meta=1", "--storage=1", "--gateways=1") as cluster:
+        pid = cluster.process("gateway-1")["pid"]
 
         def used_mib() -> float:
             return int(re.search(r"RssAnon:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) / KIB
 
         def move() -> dict:
-            run_import({}, f"start {bucket} --cluster {description}", source)
+            run_import({}, f"start {bucket} --cluster {cluster.file}", source)
             for line in ("status --wait", "switch", f"finish {bucket}"):
-                output = run_import({}, f"{line} --cluster {description}")
+                output = run_import({}, f"{line} --cluster {cluster.file}")
             return output["buckets"][0]["report"]
 
         samples = [used_mib()]
@@ -105,8 +102,6 @@ def gateway_peak_mib(source: Client, count: int) -> float:
             while wait([moving], timeout=0.05).not_done:
                 samples.append(used_mib())
         assert moving.result()["equal"]["versions"] == count, moving.result()
-    finally:
-        subprocess.run([*script, "down"], stdout=subprocess.PIPE, check=True)
     print(f"  {count} objects: {samples[0]:.0f} MiB before, {max(samples):.0f} MiB at most")
     tenths = (sorted(samples[len(samples) * tenth // 10 : len(samples) * (tenth + 1) // 10]) for tenth in range(10))
     print("    median and peak in each tenth:", *(f"{part[len(part) // 2]:.0f}/{part[-1]:.0f}" for part in tenths))

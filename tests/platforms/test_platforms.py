@@ -19,9 +19,10 @@ import numpy as np
 import objects
 from dev_server import DevServer
 from load import client
+from local_cluster import LocalCluster
 from loopback import HTTP
 from machines import ARM64_ROOT, HOST, NEHALEM, NEOVERSE, Machine
-from paths import CACHE, CLUSTER_SCRIPT, REPOSITORY
+from paths import CACHE, REPOSITORY
 from waiting import wait_until
 
 CORES = len(os.sched_getaffinity(0))
@@ -109,23 +110,22 @@ class MixedCluster(Case):
 
     def setUp(self) -> None:
         super().setUp()
-        self.host, self.file = HOST.server(self.home), self.home / "cluster/cluster.json"
         choice = 'case $1 in *[24]) shift 2; exec "$0" "$@" ;; *) shift; exec "$@" ;; esac'
-        self.hook = shlex.join(["sh", "-c", choice, str(NEOVERSE.server(self.home))])
-        self.addCleanup(self.control, "down")
-        self.control("up", "--storage=4", "--set=meta.election_timeout_ms=2000")
-        state = json.loads(self.file.read_text())
-        self.processes = {process["name"]: process for process in state["processes"]}
-        self.endpoints, self.keys = state["endpoints"], (state["access_key"], state["secret_key"])
+        hook = shlex.join(["sh", "-c", choice, str(NEOVERSE.server(self.home))])
+        cluster = LocalCluster(
+            self.home / "cluster",
+            "--storage=4",
+            "--set=meta.election_timeout_ms=2000",
+            binary=HOST.server(self.home),
+            environment=os.environ | objects.VARIABLES | {"CLUSTER_EXEC": hook},
+        )
+        self.cluster = self.enterContext(cluster)
+        self.keys = cluster.access_key, cluster.secret_key
         # The cluster accepts writes before a slow node has joined, but no encryption.
         wait_until(self.has_newest_format, "the newest metadata format is active", interval_seconds=0.5)
 
-    def control(self, *arguments: str) -> None:
-        variables = objects.VARIABLES | {"CAIRN_BIN": str(self.host), "CLUSTER_EXEC": self.hook}
-        subprocess.check_output([CLUSTER_SCRIPT, "--dir", self.file.parent, *arguments], env=os.environ | variables)
-
     def status(self) -> dict:
-        command = [self.host, "admin", "--cluster", self.file, "status", "--json"]
+        command = self.cluster.admin_command("status", "--json")
         return json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=False).stdout)
 
     def has_newest_format(self) -> bool:
@@ -148,18 +148,18 @@ class MixedCluster(Case):
 
     def test_objects_reductions_and_metadata_are_the_same_on_all_nodes(self) -> None:
         for name in ("meta-2", "storage-2", "storage-4", "gateway-2"):
-            self.assertIn("qemu", os.readlink(f"/proc/{self.processes[name]['pid']}/exe"))
-        host, arm64 = (client(endpoint, *self.keys) for endpoint in self.endpoints)
+            self.assertIn("qemu", os.readlink(f"/proc/{self.cluster.process(name)['pid']}/exe"))
+        host, arm64 = (client(endpoint, *self.keys) for endpoint in self.cluster.endpoints)
         objects.write(arm64)
         objects.verify(host)
         # Whole numbers, whose sum does not depend on the order of the additions.
         array = np.random.default_rng(1).integers(-(10**9), 10**9, 600_001).astype("<f8")
         host.put_object(Bucket=objects.BUCKET, Key="array", Body=array.tobytes(), ServerSideEncryption="AES256")
-        for endpoint in self.endpoints:
+        for endpoint in self.cluster.endpoints:
             self.check_reductions(endpoint, array)
         wait_until(self.replicas_agree, "the replicas of each group have the same hash", interval_seconds=0.5)
         # Every quorum now needs the metadata node on arm64, and every shard comes from arm64.
-        self.control("kill", "meta-1", "storage-1", "storage-3")
+        self.cluster.script("kill", "meta-1", "storage-1", "storage-3")
         for s3 in (host, arm64):
             self.assertTrue(s3.get_object(Bucket=objects.BUCKET, Key="array")["Body"].read() == array.tobytes())
 

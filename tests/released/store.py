@@ -4,21 +4,20 @@ import base64
 import hashlib
 import http.client
 import json
-import os
 import subprocess
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from pathlib import Path
-from typing import Any, Self
+from typing import Any
 
 import boto3
 from botocore.client import BaseClient
 from botocore.config import Config
 from botocore.exceptions import ClientError
 from dev_server import DevServer
+from local_cluster import LocalCluster
 from loopback import free_address
-from paths import CLUSTER_SCRIPT
 
 Json = dict[str, Any]
 
@@ -108,43 +107,28 @@ class ProductionServer(Server):
         self.variables["HOME"] = self.home
 
 
-class Cluster(Store):
-    """Cluster of `deploy/local/cluster` in `home`. `layout` has the options of that script's `up`.
+class Cluster(LocalCluster, Store):
+    """Cluster in `home` with the keys of `root`. `layout` has the options of `deploy/local/cluster up`.
 
     Directories of nodes and a master key that are in `home` already are used. All addresses are new.
     """
 
     def __init__(self, binary: Path, home: Path, layout: list[str], root: Json) -> None:
-        self.binary = binary.resolve()
-        self.home = home
-        self.root = root
+        super().__init__(home, binary=binary.resolve())
         self.script("up", *layout, "--no-start")
-        state_file = home / "cluster.json"
-        self.state = json.loads(state_file.read_text()) | root
-        state_file.write_text(json.dumps(self.state))
-        self.endpoint = self.state["endpoints"][0]
-
-    def __enter__(self) -> Self:
-        self.script("up")
-        return self
+        self.file.write_text(json.dumps(self.description() | root))
+        self.endpoint = self.endpoints[0]
 
     def __exit__(self, *exception: object) -> None:
-        self.script("kill", *(process["name"] for process in self.state["processes"]))
-        for log in self.home.glob("logs/*"):
-            assert "panicked" not in log.read_text(), log.read_text()
+        self.kill_all()
+        self.assert_no_panic()
 
     def environment(self) -> dict[str, str]:
-        gateway = next(process for process in self.state["processes"] if process["role"] == "gateway")
         return {
-            "CAIRN_CONSOLE_ADDRESS": gateway["admin"],
-            "CAIRN_ROOT_ACCESS_KEY": self.root["access_key"],
-            "CAIRN_ROOT_SECRET_KEY": self.root["secret_key"],
+            "CAIRN_CONSOLE_ADDRESS": self.processes("gateway")[0]["admin"],
+            "CAIRN_ROOT_ACCESS_KEY": self.access_key,
+            "CAIRN_ROOT_SECRET_KEY": self.secret_key,
         }
-
-    def script(self, *arguments: str) -> None:
-        variables = os.environ | {"CAIRN_BIN": str(self.binary)}
-        command = [CLUSTER_SCRIPT, "--dir", self.home, *arguments]
-        subprocess.run(command, env=variables, stdout=subprocess.DEVNULL, check=True)
 
 
 def answer(call: Callable[..., Json], *ignored: str, **arguments: Any) -> Json:

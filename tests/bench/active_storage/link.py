@@ -11,8 +11,8 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / "harness"))
 
+from local_cluster import LocalCluster
 from network import Network, isolate
-from paths import CLUSTER_SCRIPT
 
 HERE = Path(__file__).resolve().parent
 SIZE = ["--meta", "3", "--storage", "6", "--gateways", "1", "--profile", "4+2"]
@@ -37,10 +37,9 @@ def main() -> None:
     # The script's gateways listen on loopback, which the client cannot reach. The process's name becomes $0.
     address = f"{network.address}:9000"
     environment = os.environ | {"CLUSTER_EXEC": f"""sh -c 'CAIRN_S3_ADDRESS={address} exec "$@"'"""}
-    up = [sys.executable, CLUSTER_SCRIPT, "up", "--dir", arguments.directory, *SIZE]
-    subprocess.run(up, env=environment, stdout=subprocess.DEVNULL, check=True)
-    description = arguments.directory / "cluster.json"
-    measure = client.command(sys.executable, HERE / "link_client.py", arguments.array, address, description)
+    cluster = LocalCluster(arguments.directory, *SIZE, environment=environment)
+    cluster.up()
+    measure = client.command(sys.executable, HERE / "link_client.py", arguments.array, address, cluster.file)
     subprocess.run(measure, check=True)
 
 

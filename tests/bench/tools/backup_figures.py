@@ -158,7 +158,7 @@ def peaks_of(source: Cluster, objects: list[Object]) -> dict[str, float]:
     peaks: dict[str, float] = {}
     with running(SERVER) as destination:
         begin_backup(source, destination, CAIRN_BACKUP_VERIFY_PERIOD="0")
-        with sampling(peaks, "the node that backs up", lambda: source.processes["meta-1"]["pid"]):
+        with sampling(peaks, "the node that backs up", lambda: source.process("meta-1")["pid"]):
             wait_for_point(source, destination)
         source.kill(source.names())
         source.variables = {}
@@ -169,7 +169,7 @@ def peaks_of(source: Cluster, objects: list[Object]) -> dict[str, float]:
                 sampling(peaks, "`cairn restore`", lambda: process.pid),
             ):
                 assert process.wait() == 0, "`cairn restore` has failed"
-            with sampling(peaks, "the node that restores", lambda: store.processes["meta-1"]["pid"]):
+            with sampling(peaks, "the node that restores", lambda: store.process("meta-1")["pid"]):
                 finish_restore(store, objects[0])
             check(store, objects)
     return peaks

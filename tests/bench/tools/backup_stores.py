@@ -89,12 +89,12 @@ def running(shape: Shape) -> Iterator[Cluster]:
 def name_destination(store: Cluster, destination: Cluster, **variables: str) -> None:
     """Gives the metadata nodes the settings of a backup to `destination`, from their next start on."""
     secret = destination.directory / "secret"
-    secret.write_text(destination.state["secret_key"])
+    secret.write_text(destination.secret_key)
     variables |= {
         # With a new URL, the store does not miss its mark.
         "CAIRN_BACKUP_DESTINATION": f"s3://{BUCKET}/{destination.directory.name}-backup",
         "CAIRN_BACKUP_ENDPOINT": f"http://{destination.gateways()[0].address}",
-        "CAIRN_BACKUP_ACCESS_KEY": destination.state["access_key"],
+        "CAIRN_BACKUP_ACCESS_KEY": destination.access_key,
         "CAIRN_BACKUP_SECRET_KEY_FILE": str(secret),
     }
     store.variables = dict.fromkeys(store.names("meta"), variables)
@@ -154,7 +154,7 @@ def finish_restore(store: Cluster, sample: Object) -> None:
 def rclone_sync(source: Cluster, target: Cluster) -> None:
     remotes = [
         f":s3,provider=Minio,endpoint='http://{store.gateways()[0].address}'"
-        f",access_key_id={store.state['access_key']},secret_access_key={store.state['secret_key']}:{BUCKET}"
+        f",access_key_id={store.access_key},secret_access_key={store.secret_key}:{BUCKET}"
         for store in (source, target)
     ]
     command = ["rclone", "sync", "--config=/dev/null", "--quiet", *RCLONE_OPTIONS.split(), *remotes]

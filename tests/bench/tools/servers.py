@@ -7,6 +7,7 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 import urllib.error
@@ -17,8 +18,8 @@ from pathlib import Path
 
 import network
 from dev_server import DevServer
+from local_cluster import CommandFailed, LocalCluster
 from loopback import HTTP
-from paths import CLUSTER_SCRIPT
 from waiting import wait_until
 
 KEY = "benchadmin"
@@ -132,16 +133,20 @@ def cairn_cluster(binary: Path, *, tls: bool, shape: str = "--profile 4+2", **se
 
     @contextlib.contextmanager
     def start(directory: Path) -> Iterator[Server]:
-        script = [CLUSTER_SCRIPT, "--dir", directory]
-        environment = os.environ | settings | {"CAIRN_BIN": str(binary), "CLUSTER_KEEP_SESSION": "1"}
+        environment = os.environ | settings | {"CLUSTER_KEEP_SESSION": "1"}
+        cluster = LocalCluster(directory, *options, binary=binary, environment=environment)
+        cluster.up()
         try:
-            subprocess.run([*script, "up", *options], env=environment, check=True, stdout=subprocess.DEVNULL)
-            state = json.loads((directory / "cluster.json").read_bytes())
-            processes = state["processes"]
-            addresses = [process["address"] for process in processes if process["role"] == "gateway"]
-            yield Server(addresses, [process["pid"] for process in processes], state["access_key"], state["secret_key"])
+            addresses = [gateway["address"] for gateway in cluster.processes("gateway")]
+            pids = [process["pid"] for process in cluster.processes()]
+            yield Server(addresses, pids, cluster.access_key, cluster.secret_key)
         finally:
-            subprocess.run([*script, "down"], env=environment, check=False, stdout=subprocess.DEVNULL)
+            try:
+                cluster.down()
+            except CommandFailed as failure:
+                # A slow stop does not spoil the measurement, but must not disturb the next one.
+                print(failure, file=sys.stderr)
+                cluster.kill_all()
 
     return start
 

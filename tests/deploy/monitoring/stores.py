@@ -1,11 +1,9 @@
 """A single server and a small cluster that use every feature which the dashboard and the rules look at."""
 
 import contextlib
-import json
 import os
 import random
 import subprocess
-import sys
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,7 +12,8 @@ from typing import Any
 import load
 from botocore.exceptions import ClientError
 from dev_server import DevServer
-from paths import BINARY, CLUSTER_SCRIPT
+from local_cluster import LocalCluster
+from paths import BINARY
 
 SOURCE, COPY = "source", "copy"
 
@@ -96,17 +95,11 @@ def cluster(home: Path) -> Iterator[Store]:
     directory, backup, provisioning = (home / name for name in ("cluster", "backup", "provisioning.toml"))
     backup.mkdir(parents=True)
     provisioning.write_text('[[buckets]]\nname = "provisioned"\n')
-    environment = {"PATH": os.environ["PATH"], "HOME": str(home), "CAIRN_BIN": str(BINARY)}
-    script = [sys.executable, str(CLUSTER_SCRIPT), "--dir", str(directory)]
+    environment = {"PATH": os.environ["PATH"], "HOME": str(home)}
     options = ["--storage", "4", "--gateways", "1", "--profile", "2+2", "--set", "meta.data_groups=1"]
     options += ["--set", f"backup.destination={backup}", "--set", f"cluster.provision_file={provisioning}"]
-    try:
-        subprocess.run([*script, "up", *options], env=environment, check=True, stdout=subprocess.DEVNULL)
-        state = json.loads((directory / "cluster.json").read_text())
-        consoles = {process["name"]: process["admin"] for process in state["processes"]}
-        s3 = load.client(state["endpoints"][0], state["access_key"], state["secret_key"])
-        admin = [str(BINARY), "admin", "--cluster", str(directory / "cluster.json")]
+    with LocalCluster(directory, *options, environment=environment) as running:
+        consoles = {process["name"]: process["admin"] for process in running.processes()}
+        s3 = load.client(running.endpoints[0], running.access_key, running.secret_key)
         disk = directory / "storage-4/disk-1"
-        yield Store("cluster", consoles, s3, admin, environment, disk, f"storage-4:{disk}")
-    finally:
-        subprocess.run([*script, "down"], env=environment, check=False, stdout=subprocess.DEVNULL)
+        yield Store("cluster", consoles, s3, running.admin_command(), environment, disk, f"storage-4:{disk}")

@@ -20,7 +20,8 @@ import numpy as np
 import oracle
 from arrays import DTYPES, Array, Kind, contents_of, draw_array, pick
 from cases import OPERATIONS, Case, draw_case, whole
-from local_cluster import Cell, LocalCluster
+from cells import Cell, stored_cells
+from local_cluster import LocalCluster
 from numpy.random import Generator
 from store import Cost, Refused, Store
 from waiting import wait_until
@@ -69,9 +70,8 @@ class Comparison:
 
     def __init__(self, cluster: LocalCluster, seed: int, has_tiny_cells: bool) -> None:
         self.cluster, self.rng = cluster, np.random.default_rng(seed)
-        description = cluster.description()
-        assert description["tls"], "storage nodes must fetch cells from each other with TLS"
-        self.store = Store(description["endpoints"][0], description["access_key"], description["secret_key"])
+        assert cluster.description()["tls"], "storage nodes must fetch cells from each other with TLS"
+        self.store = Store(cluster.endpoints[0], cluster.access_key, cluster.secret_key)
         kinds = tiny_cell_kinds(self.rng) if has_tiny_cells else ordinary_cell_kinds(self.rng)
         self.arrays = [draw_array(self.rng, key, kind) for key, kind in kinds.items()]
         # Length of an array that has cells on all data shards, and is neither inline nor narrow.
@@ -122,10 +122,10 @@ class Comparison:
         return costs[-1]
 
     def assert_rebuilt(self, array: Array) -> Cost:
-        before = self.cluster.metric("gateway", DEGRADED_READS)
+        before = self.metric("gateway", DEGRADED_READS)
         cost = self.compare(whole(array, "sum"))
         assert cost.pushed_down < array.fields["size"], f"{array.key} is pushed down despite lost cells: {cost}"
-        assert self.cluster.metric("gateway", DEGRADED_READS) > before, f"no cell of {array.key} is rebuilt"
+        assert self.metric("gateway", DEGRADED_READS) > before, f"no cell of {array.key} is rebuilt"
         return cost
 
     def check_healthy(self, rounds: int) -> None:
@@ -153,10 +153,10 @@ class Comparison:
         """Checks the header against the counters of the disks."""
 
         def is_free() -> bool:
-            before = self.cluster.metric("storage", "cairn_disk_read_bytes_total")
+            before = self.metric("storage", "cairn_disk_read_bytes_total")
             assert before > 0
             self.compare(whole(self.plain_probe, "count"))
-            return self.cluster.metric("storage", "cairn_disk_read_bytes_total") == before
+            return self.metric("storage", "cairn_disk_read_bytes_total") == before
 
         # Hedged reads of earlier requests may still be running.
         wait_until(is_free, "a count reads nothing", timeout_seconds=TIMEOUT_SECONDS)
@@ -166,18 +166,18 @@ class Comparison:
         cells = self.upload_and_locate(self.plain_probe)
         first = self.node_of(pick(self.rng, [cell for cell in cells if cell.shard < DATA_SHARDS]))
         second = pick(self.rng, [node["name"] for node in self.cluster.processes("storage") if node["name"] != first])
-        self.cluster.run("kill", first, second)
+        self.cluster.script("kill", first, second)
         assert self.assert_rebuilt(self.plain_probe).pushed_down > 0, "the other nodes do no work"
         self.compare(whole(self.encrypted_probe, "sum"))
         self.compare_all(rounds)
-        self.cluster.run("start", first, second)
+        self.cluster.script("start", first, second)
         self.wait_for_push_down(self.plain_probe)
 
     def check_damaged_cells(self, rounds: int) -> None:
         """Damages up to two cells of most stripes, and one data cell in each stripe of the probe."""
         probe_cells = self.upload_and_locate(self.plain_probe)
         stripes = defaultdict(list)
-        for cell in self.cluster.cells():
+        for cell in stored_cells(self.cluster):
             if cell.blob != probe_cells[0].blob:
                 stripes[cell.blob, cell.stripe].append(cell)
         for cells in stripes.values():
@@ -187,7 +187,7 @@ class Comparison:
         self.damage([cell for cell in probe_cells if cell.shard == 1])
         assert self.assert_rebuilt(self.plain_probe).pushed_down > 0, "the intact cells are not pushed down"
         self.compare_all(rounds)
-        assert self.cluster.metric("storage", "cairn_disk_damaged_cells_total") > 0
+        assert self.metric("storage", "cairn_disk_damaged_cells_total") > 0
 
     def check_too_many_damaged_cells(self) -> None:
         for array in self.probes:
@@ -200,7 +200,7 @@ class Comparison:
         for array in self.probes:
             self.upload_and_locate(array)
         nodes = self.rng.permutation([node["name"] for node in self.cluster.processes("storage")])
-        self.cluster.run("kill", *nodes[: PARITY_SHARDS + 1])
+        self.cluster.script("kill", *nodes[: PARITY_SHARDS + 1])
         self.assert_unavailable()
 
     def assert_unavailable(self) -> None:
@@ -251,14 +251,17 @@ class Comparison:
         """Writes an array again, until it has a shard on each node. Returns its cells."""
 
         def complete_cells() -> list[Cell]:
-            known = {cell.blob for cell in self.cluster.cells()}
+            known = {cell.blob for cell in stored_cells(self.cluster)}
             self.upload(array)
-            cells = [cell for cell in self.cluster.cells() if cell.blob not in known]
+            cells = [cell for cell in stored_cells(self.cluster) if cell.blob not in known]
             stripes, nodes = {cell.stripe for cell in cells}, {self.node_of(cell) for cell in cells}
             is_complete = len(nodes) == DATA_SHARDS + PARITY_SHARDS and len(cells) == len(stripes) * len(nodes)
             return cells if is_complete else []
 
         return wait_until(complete_cells, f"{array.key} is on all nodes", timeout_seconds=TIMEOUT_SECONDS)
+
+    def metric(self, role: str, name: str) -> float:
+        return self.cluster.metric(self.cluster.running(role), name)
 
     def node_of(self, cell: Cell) -> str:
         return cell.segment.relative_to(self.cluster.directory).parts[0]

@@ -65,37 +65,26 @@ def vault(directory: Path) -> Iterator[Vault]:
 
 
 class Cluster(LocalCluster):
+    """Cluster with two gateways, whose keys are in `provider`."""
+
+    def __init__(self, directory: Path, provider: Vault) -> None:
+        settings = {
+            "address": provider.environment["VAULT_ADDR"],
+            "ca_file": provider.environment["VAULT_CACERT"],
+            "token_file": provider.directory / "vault.token",
+        }
+        options = [f"--set=vault.{name}={value}" for name, value in settings.items()]
+        super().__init__(directory, "--meta=1", "--storage=1", "--gateways=2", *options)
+
     def clients(self) -> list[BaseClient]:
         """Returns a client for each gateway. The clients do not retry."""
-        description = self.description()
-        session = boto3.Session(description["access_key"], description["secret_key"], region_name="us-east-1")
+        session = boto3.Session(self.access_key, self.secret_key, region_name="us-east-1")
         config = Config(retries={"total_max_attempts": 1})
-        return [session.client("s3", endpoint_url=url, config=config) for url in description["endpoints"]]
-
-    def admin(self, *arguments: str) -> None:
-        command = [BINARY, "admin", "--cluster", self.directory / "cluster.json", *arguments]
-        subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
+        return [session.client("s3", endpoint_url=url, config=config) for url in self.endpoints]
 
     def finding_kinds(self) -> list[str]:
         """Returns the kinds of the problems and warnings that the first gateway reports."""
-        description = self.description()
-        keys = {f"CAIRN_ROOT_{name.upper()}": description[name] for name in ("access_key", "secret_key")}
+        keys = {"CAIRN_ROOT_ACCESS_KEY": self.access_key, "CAIRN_ROOT_SECRET_KEY": self.secret_key}
         command = [BINARY, "admin", "--console-address", self.processes("gateway")[0]["admin"], "status", "--json"]
         output = subprocess.run(command, env=keys, stdout=subprocess.PIPE, check=False).stdout
         return [finding["kind"] for finding in json.loads(output)["findings"]]
-
-
-@contextlib.contextmanager
-def cluster(directory: Path, provider: Vault) -> Iterator[Cluster]:
-    settings = {
-        "address": provider.environment["VAULT_ADDR"],
-        "ca_file": provider.environment["VAULT_CACERT"],
-        "token_file": provider.directory / "vault.token",
-    }
-    started = Cluster(directory)
-    try:
-        options = [f"--set=vault.{name}={value}" for name, value in settings.items()]
-        started.run("up", "--meta=1", "--storage=1", "--gateways=2", *options)
-        yield started
-    finally:
-        started.run("down")

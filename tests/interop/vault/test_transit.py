@@ -21,7 +21,7 @@ class Transit(unittest.TestCase):
     def setUpClass(cls) -> None:
         scratch = Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="vault-")))
         cls.vault = cls.enterClassContext(servers.vault(scratch))
-        cls.cluster = cls.enterClassContext(servers.cluster(scratch / "cluster", cls.vault))
+        cls.cluster = cls.enterClassContext(servers.Cluster(scratch / "cluster", cls.vault))
         cls.writer, cls.reader = cls.cluster.clients()
         cls.writer.create_bucket(Bucket=BUCKET)
 
@@ -113,7 +113,7 @@ class Transit(unittest.TestCase):
         self.assert_fails(lambda: self.get("rotated"), 400, "KMS.DisabledException")
 
         self.vault.shell(f"{retire}1")
-        self.cluster.admin("key", "reseal", "rotated")
+        self.cluster.call(self.cluster.admin_command("key", "reseal", "rotated"))
         self.vault.shell(f"{retire}2")
 
         self.writer.complete_multipart_upload(**upload, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": etag}]})
@@ -140,11 +140,11 @@ class Transit(unittest.TestCase):
 
     def test_bucket_key_saves_calls(self) -> None:
         def calls(is_enabled: bool) -> float:
-            before = self.cluster.metric("gateway", "cairn_vault_calls_total")
+            before = self.cluster.metric(self.cluster.running("gateway"), "cairn_vault_calls_total")
             for _ in range(20):
                 self.put("counted", BucketKeyEnabled=is_enabled)
                 self.assertEqual(self.get("counted"), BODY)
-            return self.cluster.metric("gateway", "cairn_vault_calls_total") - before
+            return self.cluster.metric(self.cluster.running("gateway"), "cairn_vault_calls_total") - before
 
         self.assertEqual(calls(False), 40)
         # One call per gateway, and more if the caches expire meanwhile.
