@@ -40,7 +40,7 @@ REST_SECONDS = 6
 
 
 def start_and_compare(owner: Owner, machine: Machine, moment: float = math.inf) -> str | None:
-    if refusal := machine.start():
+    if refusal := machine.start_or_get_refusal():
         return f"{machine.name} does not start: {refusal}"
     difference = owner.ledger.compare(machine.client, moment)
     return difference and f"on {machine.name}, {difference.description}"
@@ -172,7 +172,7 @@ def read_room(_owner: Owner, status: Status) -> int | None:
 
 def store_small_objects(owner: Owner, count: int) -> str | None:
     with owner.discarding(owner.twin("copy")) as copy:
-        if refusal := copy.start():
+        if refusal := copy.start_or_get_refusal():
             return f"{copy.name} does not start: {refusal}"
         for number in range(count):
             key, content = f"room-{number}", random.Random(number).randbytes(16 * 1024)

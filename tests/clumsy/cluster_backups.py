@@ -14,7 +14,7 @@ from machine import Configuration, Machine
 from paths import BINARY
 from play import AREAS, RECOVERY_SECONDS, Claim, Mistake
 from shell import last_lines, quoted
-from violation import Violation
+from violation import Violation, expect_refusal
 
 # Numbers of storage nodes and of their disks, with profiles that survive the loss of one node.
 LAYOUTS = ((3, 1, "2+1"), (3, 1, "1+1"), (4, 1, "2+2"), (3, 2, "4+2"))
@@ -65,7 +65,7 @@ def back_up(operator: ClusterOperator) -> None:
     result = operator.admin("backup", operator.random.choice(("now", "now", "verify")), "--wait", "--timeout", "30s")
     if not operator.mistakes:
         must_succeed(result, "command")
-    if not result.returncode:
+    if result.returncode == 0:
         operator.expect(
             lambda status: (status.field("full_backup", "restorable_ms") or 0) / 1000 >= last_write_time - 0.002,
             "command",
@@ -96,7 +96,7 @@ def lose_everything(operator: ClusterOperator) -> None:
     if point_ms is None:
         return
     if operator.random.random() < 0.3:
-        must_refuse(operator, "the old cluster still runs", "--point", point_ms)
+        must_refuse(operator, point_ms, "the old cluster still runs", "runs as a metadata node")
     restore = operator.random.choice(
         (restore_by_setting, restore_after_a_start, restore_in_any_order, restore_slowly, restore_under_old_processes)
     )
@@ -133,9 +133,10 @@ def run_restore(operator: ClusterOperator, node: str, *arguments: object) -> sub
     return operator.shell.call([BINARY, *words], operator.cluster.script_environment, f"cairn {quoted(words)}")
 
 
-def must_refuse(operator: ClusterOperator, reason: str, *arguments: object) -> None:
-    if run_restore(operator, operator.running("meta")[0], *arguments).returncode != 1:
-        raise Violation("guess", f"`cairn restore` does not refuse, although {reason}")
+def must_refuse(operator: ClusterOperator, point_ms: int, obstacle: str, reason: str) -> None:
+    """Tries a restore despite `obstacle`. The message of the refusal must contain `reason`."""
+    result = run_restore(operator, operator.running("meta")[0], "--point", point_ms)
+    expect_refusal(result, reason, "guess", f"`cairn restore` does not refuse, although {obstacle}")
 
 
 def restore_metadata(operator: ClusterOperator, node: str, point_ms: int) -> None:
@@ -167,9 +168,9 @@ def restore_after_a_start(operator: ClusterOperator, point_ms: int) -> None:
     """Starts the new machines first, which found an empty cluster, and back it up to the same place."""
     operator.script("up")
     operator.admin("backup", "now", "--wait", "--timeout", "20s")
-    must_refuse(operator, "a new cluster runs on these machines", "--point", point_ms)
+    must_refuse(operator, point_ms, "a new cluster runs on these machines", "runs as a metadata node")
     operator.script("down")
-    must_refuse(operator, "the directory holds a new cluster", "--point", point_ms)
+    must_refuse(operator, point_ms, "the directory holds a new cluster", "holds the metadata of a cluster")
     wipe(operator, "")
     restore_metadata(operator, "meta-1", point_ms)
 
@@ -178,7 +179,7 @@ def restore_in_any_order(operator: ClusterOperator, point_ms: int) -> None:
     """Begins with a wrong key, while other processes of the new cluster are waiting already."""
     key_file = operator.cluster.master_key
     operator.shell.run(f"cp -p {key_file} safe.key; echo {operator.random.randbytes(32).hex()} > {key_file}")
-    must_refuse(operator, "the master key is wrong", "--point", point_ms)
+    must_refuse(operator, point_ms, "the master key is wrong", "needs master key")
     operator.shell.run(f"cp -p safe.key {key_file}")
     node = operator.random.choice(operator.running("meta"))
     for role in ("gateway", "storage", "meta"):
@@ -225,7 +226,7 @@ def restored_server(operator: ClusterOperator, point_ms: int) -> Iterator[tuple[
         result = server.cairn("restore", "--from", operator.backup, "--point", point_ms, *configuration.arguments())
         if result.returncode:
             return f"the restore onto one server fails: {last_lines(result.stderr)}"
-        if refusal := server.start():
+        if refusal := server.start_or_get_refusal():
             return f"the restored server does not start: {refusal}"
         difference = operator.ledger.compare(server.client, point_ms / 1000)
         return difference and f"on the restored server, {difference.description}"

@@ -9,7 +9,7 @@ from remedies import has_findings
 from shell import Shell
 from sites import SiteOperator, persisting
 from status import Status
-from violation import Violation
+from violation import Violation, expect_refusal
 
 ACTIONS = Repertoire()
 action = ACTIONS.add
@@ -33,14 +33,14 @@ class Importer(SiteOperator):
 
     def set_up(self) -> None:
         self.shell.heading("set up an import; `NAME:` runs a command on the machine NAME")
-        self.start(self.source)
+        self.source.start()
         self.create_bucket(self.source, self.is_versioned)
         self.write(6)
         # No step changes these, so a source that lacks them always causes a large removal.
         for number in range(OLD_OBJECTS):
             self.put(f"old-{number}", self.random.randbytes(self.random.choice((300, 20_000))))
         self.write_locked_versions(self.source)
-        self.start(self.server)
+        self.server.start()
         self.must(self.server, "import", "start", self.source.server.endpoint)
         self.recover()
 
@@ -103,7 +103,7 @@ class Importer(SiteOperator):
 
     def fill_as_stranger(self, site: Machine) -> None:
         """Gives a new server the bucket, which is empty or has one object of its own."""
-        self.start(site)
+        site.start()
         self.create_bucket(site, self.is_versioned)
         if self.random.random() < 0.5:
             self.shell.record(f"{site.name}: echo new | aws s3 cp - s3://{BUCKET}/stray")
@@ -124,13 +124,13 @@ def has_right_source(importer: Importer) -> bool:
 @action(2, AREAS)
 def restart_the_server(importer: Importer) -> None:
     importer.halt(importer.server)
-    importer.start(importer.server)
+    importer.server.start()
 
 
 @action(1, AREAS, when=has_right_source)
 def restart_the_source(importer: Importer) -> None:
     importer.halt(importer.source)
-    importer.start(importer.source)
+    importer.source.start()
 
 
 @action(2, AREAS, when=lambda importer: has_right_source(importer) and not importer.is_switched)
@@ -152,7 +152,7 @@ def start_the_source_without_its_disk(importer: Importer) -> None:
     def find_the_disk() -> None:
         source.kill()
         importer.shell.run(f"rm -r {source.root}; mv {shelf} {source.root}")
-        importer.start(source)
+        source.start()
 
     def give_up_the_disk() -> None:
         importer.must(importer.server, "import", "refuse-removal", BUCKET)
@@ -169,8 +169,10 @@ def mistype_the_source(importer: Importer) -> None:
     stranger = importer.new_site(f"stranger{len(importer.machines)}")
     importer.settle()
     importer.fill_as_stranger(stranger)
-    if not server.admin("import", "start", stranger.server.endpoint).returncode:
-        raise Violation("guess", "the import has taken another URL without --change-url")
+    result = server.admin("import", "start", stranger.server.endpoint)
+    expect_refusal(
+        result, "--change-url", "guess", "the import has taken another URL without --change-url", exit_code=2
+    )
     importer.must(server, "import", "start", stranger.server.endpoint, "--change-url")
     importer.expect_hold()
 

@@ -88,8 +88,17 @@ class Machine:
             self.clock.set(offset_seconds)
             self.server.variables |= self.clock.variables()
 
-    def start(self, *flags: str) -> str:
-        """Starts the server. Returns its refusal, or an empty text once it is ready."""
+    def start(self) -> None:
+        """Starts a server that has no reason to refuse."""
+        if refusal := self.start_or_get_refusal():
+            raise Violation("start", f"{self.name} refuses to start: {refusal}")
+
+    def try_start(self) -> bool:
+        """Returns whether the server has started. It may refuse."""
+        return self.start_or_get_refusal() is None
+
+    def start_or_get_refusal(self, *flags: str) -> str | None:
+        """Returns the message with which the server refuses to start, or None once it is ready."""
         places = self.configuration.places
         self.server.arguments = [*self.configuration.arguments(), *flags]
         self.server.variables |= places
@@ -102,9 +111,11 @@ class Machine:
             if self.server.process.returncode not in (1, 2):
                 raise Violation("process", f"{self.name} neither starts nor refuses:\n{last_lines(log)}") from None
             refusal = log[log.rfind("\ncairn: ") + 1 :].strip()
+            if not refusal:
+                raise Violation("process", f"{self.name} ends without a message") from None
             self.shell.comment(refusal)
             return refusal
-        return ""
+        return None
 
     def stop(self) -> None:
         if self.is_running:

@@ -96,7 +96,8 @@ class Owner(Operator):
     def start_tier(self) -> dict[str, str]:
         """Starts another server as the cold tier, and returns the settings for it."""
         self.tier = self.new_machine("tier", Configuration([self.root / "tier"]))
-        assert not self.tier.start() and self.tier.client.request("PUT").is_success
+        self.tier.start()
+        assert self.tier.client.request("PUT").is_success
         self.shell.run(f"echo {SECRET_KEY} > tier.secret")
         return {
             "CAIRN_TIERS_COLD_URL": f"s3://{BUCKET}/cairn",
@@ -257,7 +258,7 @@ class Owner(Operator):
             # The tier would reject signatures from another time.
             self.tier.kill()
             self.tier.set_clock(offset_seconds)
-            assert not self.tier.start()
+            self.tier.start()
 
     def true_time(self, server_ms: int) -> float:
         """Returns the last true time at which the server's clock showed a time; minus infinity if it never did."""

@@ -27,7 +27,7 @@ PATIENCE_SECONDS = 4
 
 def start(owner: Owner) -> None:
     """Starts the server. While it refuses, follows its message or undoes the open mistakes, the newest first."""
-    while refusal := owner.machine.start():
+    while refusal := owner.machine.start_or_get_refusal():
         if "--accept-outdated=" in refusal and "histories-differ" in owner.provoked:
             keep_own_history(owner)
             return
@@ -75,7 +75,7 @@ def keep_own_history(owner: Owner) -> None:
     owner.machine.stop()
     owner.provoked.add("quiet")
     own = next(disk for disk in owner.disks if disk not in owner.harmed)
-    if refusal := owner.machine.start(f"--accept-outdated={own}"):
+    if refusal := owner.machine.start_or_get_refusal(f"--accept-outdated={own}"):
         raise Violation("start", f"the flag that chooses a history does not help: {refusal}")
 
 

@@ -42,7 +42,7 @@ class Replicator(SiteOperator):
                 "CAIRN_REPLICATION_REMOTES_PEER_ACCESS_KEY": ACCESS_KEY,
                 "CAIRN_REPLICATION_REMOTES_PEER_SECRET_KEY_FILE": str(self.shell.directory / "peer.secret"),
             }
-            self.start(site)
+            site.start()
             self.create_bucket(site, is_versioned=True)
         for site in self.sites:
             self.add_rule(site)
@@ -100,14 +100,14 @@ def has_both_sites(replicator: Replicator) -> bool:
 def restart_a_site(replicator: Replicator) -> None:
     site = replicator.random.choice(replicator.running())
     replicator.halt(site)
-    replicator.start(site)
+    site.start()
 
 
 @action(2, AREAS, when=has_both_sites)
 def leave_a_site_down(replicator: Replicator) -> None:
     site = replicator.random.choice(replicator.sites)
     replicator.halt(site)
-    replicator.mistakes.append(Mistake(f"{site.name} is down", lambda: replicator.start(site)))
+    replicator.mistakes.append(Mistake(f"{site.name} is down", site.start))
 
 
 @action(3, AREAS, when=has_both_sites)
@@ -117,15 +117,15 @@ def stop_a_site_for_a_night(replicator: Replicator) -> None:
     for site in replicator.sites:
         site.stop()
         site.set_clock(site.clock.offset_seconds + NIGHT_SECONDS)
-    replicator.start(other)
+    other.start()
     # The other site stands for one that has run all night.
     other.confirm_clock()
     key = replicator.random.choice(KEYS)
     replicator.put(key, b"earlier")
     other.stop()
-    replicator.start(stopped)
+    stopped.start()
     replicator.put(key, replicator.random.choice((b"later", None)))
-    replicator.start(other)
+    other.start()
 
 
 @action(3, AREAS, when=has_both_sites)
@@ -135,7 +135,7 @@ def lose_the_data_of_a_site(replicator: Replicator) -> None:
     replicator.recover()
     replicator.halt(site)
     replicator.shell.run(f"rm {site.root}/disk/disk/segments/*")
-    replicator.start(site)
+    site.start()
     if site.status().is_healthy:
         raise Violation("unnoticed", f"{site.name} has lost all segments, but is healthy")
     code, output = replicator.compare(replicator.peer_of(site))
@@ -151,7 +151,7 @@ def lose_a_site(replicator: Replicator) -> None:
     replicator.recover()
     site.kill()
     replicator.shell.run(f"rm -r {site.root}; mkdir -p {site.root}/home")
-    replicator.start(site)
+    site.start()
     replicator.create_bucket(site, is_versioned=True)
     replicator.add_rule(site)
     replicator.refill(site)
@@ -164,12 +164,12 @@ def try_a_copy_of_a_site(replicator: Replicator) -> None:
     # The copy of a running site would first wait for the end of that site's lease.
     site.stop()
     site.copy_to(root)
-    replicator.start(site)
+    site.start()
     configuration = Configuration(site.configuration.directories, places=site.configuration.places)
     copy = Machine(replicator.shell, root.name, root, site.root, configuration)
     replicator.machines.append(copy)
     copy.set_clock(site.clock.offset_seconds)
-    replicator.start(copy)
+    copy.start()
     replicator.shell.record(f"{copy.name}: aws s3 rm s3://{BUCKET}/old")
     assert copy.client.request("DELETE", "old").is_success
     deadline = time.monotonic() + WATCH_SECONDS

@@ -36,10 +36,6 @@ class SiteOperator(Operator):
         self.machines.append(Machine(self.shell, name, root, root, Configuration([root / "disk"])))
         return self.machines[-1]
 
-    def start(self, site: Machine) -> None:
-        if refusal := site.start():
-            raise Violation("start", f"{site.name} refuses to start: {refusal}")
-
     def halt(self, site: Machine) -> None:
         self.random.choice((site.stop, site.kill))()
 

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from owner import Owner, action
-from violation import Violation
+from violation import Violation, expect_refusal
 
 from actions.growth import perhaps_interrupt
 
@@ -17,9 +17,9 @@ def delete_a_bucket(owner: Owner) -> None:
     client = replace(owner.client(), bucket=BUCKET)
     writes = [client.request("PUT", f"draft-{number % 5}", b"draft") for number in range(12)]
     if any(write.is_success for write in writes):
-        for careless in ([], ["--confirm", owner.client().bucket]):
-            if not owner.machine.admin("bucket", "delete", BUCKET, *careless).returncode:
-                raise Violation("command", "a bucket with objects is deleted without its confirmation")
+        fault = "a bucket with objects is deleted without its confirmation"
+        for careless, reason in (([], "is not empty"), (["--confirm", owner.client().bucket], "must repeat the name")):
+            expect_refusal(owner.machine.admin("bucket", "delete", BUCKET, *careless), reason, "command", fault)
     command = ("bucket", "delete", BUCKET, "--confirm", BUCKET)
     if perhaps_interrupt(owner, *command):
         owner.recover()

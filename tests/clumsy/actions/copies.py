@@ -49,10 +49,10 @@ def let_rules_fall_due(owner: Owner, trial: Machine, moment: float) -> None:
     offset_seconds = trial.clock.offset_seconds
     trial.stop()
     trial.set_clock(offset_seconds + (LIFECYCLE_DAYS + 10) * DAY)
-    assert not trial.start()
+    trial.start()
     trial.confirm_clock()
     trial.stop()
-    assert not trial.start()
+    trial.start()
     deadline = time.monotonic() + WATCH_SECONDS
     while time.monotonic() < deadline:
         if difference := owner.ledger.compare(trial.client, moment):
@@ -67,7 +67,7 @@ def run_a_clone(owner: Owner) -> None:
     with owner.discarding(clone):
         clone.configuration.places = owner.machine.configuration.places
         owner.provoked |= {"other-copy", "quiet"}
-        if not clone.start():
+        if clone.try_start():
             owner.write()
             play_with(owner, clone)
 
@@ -80,7 +80,7 @@ def run_a_twin(owner: Owner) -> None:
     with owner.discarding(twin):
         twin.configuration.places = owner.machine.configuration.places
         owner.provoked |= {"other-copy", "quiet"}
-        if refusal := twin.start():
+        if refusal := twin.start_or_get_refusal():
             raise Violation("restart", f"a snapshot of the machine does not start: {refusal}")
         for machine in (twin, owner.machine):
             owner.expect(
@@ -106,7 +106,7 @@ def try_a_restore(owner: Owner) -> None:
     if fault := restore(owner, trial, point_ms):
         raise Violation("backup", fault)
     trial.configuration.places = owner.machine.configuration.places
-    if refusal := trial.start():
+    if refusal := trial.start_or_get_refusal():
         raise Violation("backup", f"the restored store does not start: {refusal}")
     if owner.has_lifecycle_rule:
         let_rules_fall_due(owner, trial, owner.true_time(point_ms))

@@ -114,7 +114,7 @@ def read_disks_elsewhere(owner: Owner) -> None:
     owner.shell.run(f"mv {' '.join(map(str, shelves))} {laptop.root}")
     if laptop.configuration.key_file:
         owner.write_keys([laptop.outside(laptop.configuration.key_file)])
-    if refusal := laptop.start("--accept-outdated"):
+    if refusal := laptop.start_or_get_refusal("--accept-outdated"):
         raise Violation("survives", f"half of the disks do not start on another machine: {refusal}")
     if difference := owner.ledger.compare(laptop.client, taken):
         raise Violation("survives", f"on another machine with half of the disks, {difference.description}")
@@ -145,9 +145,10 @@ def go_on_with_the_outdated_half(owner: Owner) -> None:
     newer_shelves = [take_out(owner, disk) for disk in newer]
     for shelf, disk in zip(outdated_shelves, outdated, strict=True):
         put_in(owner, shelf, disk)
-    if "--accept-outdated" not in owner.machine.start():
+    refusal = owner.machine.start_or_get_refusal()
+    if not refusal or "--accept-outdated" not in refusal:
         raise Violation("guess", "the server does not ask before it goes on with disks that lack changes")
-    if refusal := owner.machine.start("--accept-outdated"):
+    if refusal := owner.machine.start_or_get_refusal("--accept-outdated"):
         raise Violation("start", f"the flag that the server has named does not help: {refusal}")
     owner.give_up(parted)
     owner.spoiled.update(newer)

@@ -68,7 +68,7 @@ def damage_a_file_of_the_only_disk(owner: Owner) -> None:
     with owner.discarding(copy):
         file = draw_file(owner, copy.outside(owner.disks[0]), KINDS)
         damage(owner, file, owner.old_version(owner.root / file.relative_to(copy.root)))
-        if copy.start():
+        if not copy.try_start():
             return
         difference = owner.ledger.compare(copy.client)
         if difference and not owner.watch(lambda _: not copy.status().is_healthy):

@@ -1,7 +1,6 @@
 """Disks that are added and removed, also with a kill in between."""
 
 from owner import PARITY, Owner, action
-from violation import Violation
 
 
 def perhaps_interrupt(owner: Owner, *arguments: object) -> bool:
@@ -29,12 +28,9 @@ def add_a_disk(owner: Owner) -> None:
 def remove_a_disk(owner: Owner) -> None:
     disk = owner.random.choice(owner.disks)
     command = ("remove-disk", disk, "--wait", "--timeout", "90s")
-    was_interrupted = perhaps_interrupt(owner, *command)
-    result = owner.machine.admin(*command)
-    if result.returncode == 1 and not was_interrupted:
-        return
-    if result.returncode:
-        raise Violation("command", f"remove-disk does not finish\nstatus: {owner.status()}")
+    perhaps_interrupt(owner, *command)
+    # The store is whole and nearly empty, so the server has no reason to refuse.
+    owner.must(*command)
     owner.disks.remove(disk)
     owner.machine.configuration.directories = list(owner.disks)
     owner.recover()

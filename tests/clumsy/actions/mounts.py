@@ -12,9 +12,9 @@ def start_once_with(owner: Owner, directories: list[Path]) -> bool:
     configuration = owner.machine.configuration
     usual, configuration.directories = configuration.directories, directories
     owner.halt()
-    refusal = owner.machine.start()
+    has_started = owner.machine.try_start()
     configuration.directories = usual
-    return not refusal
+    return has_started
 
 
 def start_as_usual(owner: Owner) -> None:
@@ -28,7 +28,7 @@ def swap_two_mounts(owner: Owner) -> None:
     swap = f"mv {first} swapped; mv {second} {first}; mv swapped {second}"
     owner.halt()
     owner.shell.run(swap)
-    if not owner.machine.start():
+    if owner.machine.try_start():
         owner.expect(
             lambda status: all(map(status.uses, owner.disks)), "labels", "all disks are mounted, but not all are used"
         )
@@ -108,7 +108,7 @@ def start_before_the_disks_are_mounted(owner: Owner) -> None:
     owner.halt()
     mounts = " ".join(map(str, owner.disks))
     owner.shell.run(f"mv {owner.root}/mnt unmounted; mkdir -p {mounts}")
-    if not owner.machine.start():
+    if owner.machine.try_start():
         raise Violation("guess", "the server has made a new store in the empty mount points of its disks")
     owner.shell.run(f"rm -r {owner.root}/mnt; mv unmounted {owner.root}/mnt")
     owner.start()

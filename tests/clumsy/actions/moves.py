@@ -44,7 +44,7 @@ def move_to_larger_disks(owner: Owner) -> None:
     if owner.random.random() < 0.6:
         owner.halt()
         owner.shell.run(exchange)
-        if not owner.machine.start():
+        if owner.machine.try_start():
             owner.expect(
                 lambda status: status.reports({"quiet"}), "guess", "the old disks serve as if they were the store"
             )
