@@ -1,6 +1,7 @@
 """Part with slow disks: the sum of many downloads, and the share of the slowest."""
 
 import contextlib
+import math
 import selectors
 import shlex
 import socket
@@ -22,8 +23,6 @@ from .run import Run
 from .transfers import Bucket, random_file
 
 OBJECTS, OBJECT_BYTES = 8, 64 * MIB
-# A download gets its bytes in stripes, so its rate shows only after several. Many downloads therefore need more time.
-DOWNLOADS_PER_PERIOD = 80
 # Lowest ratios: of a sum to the highest sum of fewer downloads, and of the slowest download to the mean.
 SUM_GOAL, SLOWEST_GOAL = 0.9, 0.5
 DISCARDED = bytearray(4 * MIB)
@@ -112,7 +111,8 @@ def slow_cluster(run: Run) -> Iterator[servers.Server]:
 def measure(run: Run, cluster: servers.Server, urls: list[str], count: int) -> Rates:
     # The reads of the previous downloads stay queued after their clients have left.
     wait_until(lambda: are_disks_idle(run), "the disks are idle")
-    seconds = run.options.seconds * max(1, count / DOWNLOADS_PER_PERIOD)
+    # A download's rate shows only after several turns, and a round of turns takes longer with more downloads.
+    seconds = run.options.seconds * max(1, math.sqrt(count) / 2)
     with contextlib.ExitStack() as stack:
         selector = stack.enter_context(selectors.DefaultSelector())
         clients = [Download(urls, number) for number in range(count)]
