@@ -3,9 +3,11 @@
 A copy of a cluster would need its addresses, so these claims are cashed on the cluster itself.
 """
 
+import contextlib
 import itertools
 import os
 import random
+import socket
 import subprocess
 import time
 from pathlib import Path
@@ -22,19 +24,28 @@ from violation import Violation
 
 ACTIONS = Repertoire()
 action = ACTIONS.add
-# Sequences that run at the same time have different ranges of ports.
-FIRST_PORT, PORTS_PER_SEED, PORT_RANGES = 10_240, 60, 96
+FIRST_PORT, PORTS_PER_RANGE, PORT_RANGES = 10_240, 60, 96
 DESTINATION = "CAIRN_BACKUP_DESTINATION"
+
+
+def reserve_ports() -> tuple[str, socket.socket]:
+    """Returns a range of ports that no other sequence gets while the socket is open, even if a process is stopped."""
+    reservation = socket.socket(socket.AF_UNIX)
+    for first in range(FIRST_PORT, FIRST_PORT + PORT_RANGES * PORTS_PER_RANGE, PORTS_PER_RANGE):
+        with contextlib.suppress(OSError):
+            reservation.bind(f"\0cairn-clumsy-ports-{first}")
+            return f"{first}-{first + PORTS_PER_RANGE - 1}", reservation
+    raise Violation("harness", f"more than {PORT_RANGES} clusters run at once: lower --jobs")
 
 
 class ClusterOperator(Operator):
     def __init__(self, seed: int, shell: Shell) -> None:
         super().__init__(seed, shell, ACTIONS, CLAIMS)
-        first_port = FIRST_PORT + seed % PORT_RANGES * PORTS_PER_SEED
+        ports, self.port_reservation = reserve_ports()
         environment = {
             "PATH": os.environ["PATH"],
             "HOME": str(shell.directory),
-            "CLUSTER_PORTS": f"{first_port}-{first_port + PORTS_PER_SEED - 1}",
+            "CLUSTER_PORTS": ports,
             "CLUSTER_KEEP_SESSION": "1",
             **TIMERS,
         }
