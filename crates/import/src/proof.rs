@@ -4,6 +4,7 @@ use cairn_s3_client::Version;
 use cairn_types::etag::ETag;
 use cairn_types::import::Proof;
 use cairn_types::object::ObjectVersion;
+use cairn_types::replication::VersionOrigin;
 use md5::{Digest, Md5};
 use serde::{Deserialize, Serialize};
 
@@ -71,7 +72,10 @@ impl Attributes {
 
 /// Returns the proof that is stored with a copy.
 pub(crate) fn recorded_proof(copy: &ObjectVersion) -> Option<Proof> {
-    copy.settings.replication.as_ref()?.proof
+    match copy.settings.origin() {
+        VersionOrigin::Imported { proof, .. } => *proof,
+        _ => None,
+    }
 }
 
 /// Whether an ETag is derived from the MD5s of these parts. Garage before 1.0 hashed them as hexadecimal text.

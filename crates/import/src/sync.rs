@@ -13,7 +13,7 @@ use cairn_types::import::{ForeignId, ImportMutation};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::ListedVersion;
-use cairn_types::replication::ReplicatedChange;
+use cairn_types::replication::{ReplicatedChange, VersionOrigin};
 use cairn_types::settings::ObjectSettings;
 use cairn_types::version::NamedVersion;
 use futures::future::BoxFuture;
@@ -163,9 +163,8 @@ impl Link {
             let stored = self.objects().head(&self.bucket, &copy.key, exact).await;
             match stored.map_err(ImportError::from) {
                 Ok(stored) => {
-                    let state = stored.value.settings.replication;
-                    if let Some(state) = state.filter(|state| state.imported.is_some()) {
-                        proofs.count(state.proof);
+                    if let VersionOrigin::Imported { proof, .. } = stored.value.settings.origin() {
+                        proofs.count(*proof);
                     }
                 }
                 Err(ImportError::Changed) => {}

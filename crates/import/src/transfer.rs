@@ -20,7 +20,7 @@ use cairn_types::import::Proof;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::WriteCondition;
 use cairn_types::object::ObjectVersion;
-use cairn_types::replication::{Replica, ReplicatedChange, ReplicationState};
+use cairn_types::replication::{Replica, ReplicatedChange, ReplicationState, VersionOrigin};
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::sync::SemaphorePermit;
 
@@ -97,7 +97,7 @@ impl Link {
         let response = self.source.download_stored(request, len).await;
         let (head, body) = response.map_err(ImportError::of_version)?.into_parts();
         let attributes = self.source.attributes(version, head.headers).await?;
-        let (mut metadata, options) = self.prepare(&attributes, identity).await?;
+        let (mut metadata, options) = self.prepare(&attributes).await?;
         let (mut staged, computed) = self
             .stage(target, (body, len), &attributes, &options)
             .await?;
@@ -116,7 +116,7 @@ impl Link {
             self.source.confirm(version, 0..len, &computed).await?;
         }
         staged.set_checksums(attributes.checksum.filter(|_| failed.is_none()), None);
-        metadata.settings.replication.get_or_insert_default().proof = Some(proof);
+        metadata.settings.replication = Some(imported_state(identity, Some(proof)));
         self.importer
             .engine
             .commit(target, &mut staged, &metadata, &WriteCondition::Always)
@@ -167,22 +167,16 @@ impl Link {
         self.long_bodies.acquire().await.ok()
     }
 
-    /// Returns what is stored with a new copy, and generates its data key.
+    /// Returns what is stored with a new copy, except for its origin, and generates its data key.
     async fn prepare(
         &self,
         attributes: &Attributes,
-        identity: Replica,
     ) -> Result<(ObjectMetadata, StageOptions), ImportError> {
         let encryption = self.data_key(attributes.encryption.is_some()).await?;
         let mut headers = attributes.headers.clone();
-        let mut settings = attributes.settings.clone();
         headers.encryption = encryption
             .as_ref()
             .map(|(_, sealed)| Box::new(sealed.clone()));
-        settings.replication = Some(Box::new(ReplicationState {
-            imported: Some(identity),
-            ..ReplicationState::default()
-        }));
         let options = StageOptions {
             storage_class: headers.storage_class,
             encryption,
@@ -191,7 +185,7 @@ impl Link {
         Ok((
             ObjectMetadata {
                 headers,
-                settings,
+                settings: attributes.settings.clone(),
                 announced_id: None,
             },
             options,
@@ -291,6 +285,12 @@ impl Source {
                 .to_owned(),
         ))
     }
+}
+
+/// Returns the replication state of a new copy.
+fn imported_state(identity: Replica, proof: Option<Proof>) -> Box<ReplicationState> {
+    let origin = VersionOrigin::Imported { identity, proof };
+    Box::new(ReplicationState::new(origin))
 }
 
 impl cairn_engine::Source for HashedBody<'_> {

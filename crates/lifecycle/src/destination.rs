@@ -26,7 +26,7 @@ impl Destination {
         };
         match state.current_copy(&self.name) {
             Some(copy) => copy.failure.is_some(),
-            None if state.replica.is_some() && state.change == 0 => false,
+            None if state.origin.is_replicated() && state.change == 0 => false,
             None => self.is_walking || state.change > self.cursor,
         }
     }

@@ -323,7 +323,7 @@ impl Comparison<'_> {
                 )),
             };
         }
-        if version.state.replica.is_some() && !self.request.replicas {
+        if version.state.origin.is_replicated() && !self.request.replicas {
             return Ok(Verdict::Omitted(Omission::Replica));
         }
         if link.has_copy_without_id(&version) {

@@ -276,7 +276,7 @@ impl Link {
                     continue;
                 };
                 let id = listed.version.with_foreign(None).to_string();
-                if version.state.replica.is_some()
+                if version.state.origin.is_replicated()
                     && let Some(found) = self.head(key, &id, version.object.as_deref()).await?
                     && headers::text(&found, "x-amz-version-id") == Some("null")
                 {

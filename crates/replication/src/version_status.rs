@@ -54,7 +54,7 @@ impl Rules {
         version: &ObjectVersion,
     ) -> Option<&'static str> {
         let state = version.settings.replication.as_deref();
-        if state.is_some_and(|state| state.replica.is_some()) {
+        if state.is_some_and(|state| state.origin.is_replicated()) {
             return Some("REPLICA");
         }
         let change = state.map_or(0, |state| state.change);

@@ -4,6 +4,7 @@ use cairn_types::id::BucketId;
 use cairn_types::lock::ObjectLock;
 use cairn_types::replication::{
     CopyState, RecordedCopy, Replica, ReplicatedChange, ReplicationMutation, ReplicationState,
+    RestoredAs, VersionOrigin,
 };
 use cairn_types::time::Timestamp;
 
@@ -14,6 +15,9 @@ use crate::proto;
 use crate::proto::replicated_change::{Delete, Kind as ChangeKind, Lock, Marker, Settings};
 use crate::proto::replication_mutation::{Apply, Kind, RecordCopies, RestoreMarker};
 use crate::settings::{canonical_id_text, legal_hold, legal_hold_number, optional_canonical_id};
+
+/// Rule that a state with the fields of several origins violates.
+const ONE_ORIGIN: &str = "must be the only origin of the version";
 
 impl From<&Replica> for proto::Replica {
     fn from(replica: &Replica) -> Self {
@@ -61,16 +65,28 @@ impl From<proto::CopyState> for CopyState {
 
 impl From<&ReplicationState> for proto::ReplicationState {
     fn from(state: &ReplicationState) -> Self {
-        Self {
-            replica: state.replica.as_ref().map(Into::into),
-            imported: state.imported.as_ref().map(Into::into),
-            proof: proof_number(state.proof),
-            restored: state.restored.as_ref().map(Into::into),
-            restored_etag: state.restored_etag.as_ref().map(Into::into),
+        let mut message = Self {
             change: state.change,
             settings_changed_ms: state.settings_changed.as_millis(),
             copies: encode_all(&state.copies),
+            ..Self::default()
+        };
+        match &state.origin {
+            VersionOrigin::Written => {}
+            VersionOrigin::Replicated(identity) => message.replica = Some(identity.into()),
+            VersionOrigin::Imported { identity, proof } => {
+                message.imported = Some(identity.into());
+                message.proof = proof_number(*proof);
+            }
+            VersionOrigin::Restored(RestoredAs::SameVersion { identity, etag }) => {
+                message.restored = Some(identity.into());
+                message.restored_etag = etag.as_ref().map(Into::into);
+            }
+            VersionOrigin::Restored(RestoredAs::NewVersion { etag }) => {
+                message.restored_etag = Some(etag.into());
+            }
         }
+        message
     }
 }
 
@@ -78,12 +94,41 @@ impl TryFrom<proto::ReplicationState> for ReplicationState {
     type Error = DecodeError;
 
     fn try_from(message: proto::ReplicationState) -> Result<Self, DecodeError> {
+        let at = |name| Field::new("ReplicationState", name);
+        let origin = match (
+            message.replica,
+            message.imported,
+            proof(at("proof"), message.proof)?,
+            message.restored,
+            message.restored_etag,
+        ) {
+            (None, None, None, None, None) => VersionOrigin::Written,
+            (Some(identity), None, None, None, None) => {
+                VersionOrigin::Replicated(identity.try_into()?)
+            }
+            (None, Some(identity), proof, None, None) => VersionOrigin::Imported {
+                identity: identity.try_into()?,
+                proof,
+            },
+            (None, None, None, Some(identity), etag) => {
+                VersionOrigin::Restored(RestoredAs::SameVersion {
+                    identity: identity.try_into()?,
+                    etag: etag.map(TryInto::try_into).transpose()?,
+                })
+            }
+            (None, None, None, None, Some(etag)) => {
+                VersionOrigin::Restored(RestoredAs::NewVersion {
+                    etag: etag.try_into()?,
+                })
+            }
+            (_, None, Some(_), _, _) => {
+                return Err(at("proof").invalid("must belong to an imported version"));
+            }
+            (Some(_), ..) => return Err(at("replica").invalid(ONE_ORIGIN)),
+            (None, Some(_), ..) => return Err(at("imported").invalid(ONE_ORIGIN)),
+        };
         Ok(Self {
-            replica: message.replica.map(TryInto::try_into).transpose()?,
-            imported: message.imported.map(TryInto::try_into).transpose()?,
-            proof: proof(Field::new("ReplicationState", "proof"), message.proof)?,
-            restored: message.restored.map(TryInto::try_into).transpose()?,
-            restored_etag: message.restored_etag.map(TryInto::try_into).transpose()?,
+            origin,
             change: message.change,
             settings_changed: Timestamp::from_millis(message.settings_changed_ms),
             copies: message.copies.into_iter().map(Into::into).collect(),

@@ -5,6 +5,8 @@ use cairn_testkit::arbitrary;
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::cluster::{Disk, PlacementGroup, Pool, Profile, StorageNode, Topology};
 use cairn_types::etag::ETag;
+use cairn_types::id::{Order, VersionId};
+use cairn_types::import::Proof;
 use cairn_types::namespace::data::{
     LifecycleMutation, LifecycleQuery, LifecycleView, UploadInfo, UploadKey, WriteCondition,
 };
@@ -12,7 +14,10 @@ use cairn_types::namespace::feed::{FeedMutation, FeedQuery, FeedView};
 use cairn_types::namespace::root::{BucketEntry, ClusterInfo};
 use cairn_types::namespace::{Mutation, MutationRequest, Query, Refusal, Reply, View};
 use cairn_types::object::{Content, Extent, NewObject, NewPart, NewUpload, ObjectVersion};
-use cairn_types::replication::ReplicationMutation;
+use cairn_types::replication::{
+    Replica, ReplicationMutation, ReplicationState, RestoredAs, VersionOrigin,
+};
+use cairn_types::time::Timestamp;
 use proptest::prelude::{ProptestConfig, prop_assert_eq, proptest};
 use prost::Message;
 
@@ -89,4 +94,85 @@ proptest! {
     fn equal_commands_have_equal_bytes(command in arbitrary::command()) {
         prop_assert_eq!(encode_command(&command.clone()), encode_command(&command));
     }
+}
+
+/// Returns each origin with the names of the fields in which the releases store it.
+fn stored_origins(
+    identity: &Replica,
+    etag: &ETag,
+) -> [(VersionOrigin, &'static [&'static str]); 7] {
+    let imported = |proof| VersionOrigin::Imported {
+        identity: identity.clone(),
+        proof,
+    };
+    let same_version = |etag| {
+        let identity = identity.clone();
+        VersionOrigin::Restored(RestoredAs::SameVersion { identity, etag })
+    };
+    let new_version = VersionOrigin::Restored(RestoredAs::NewVersion { etag: etag.clone() });
+    [
+        (VersionOrigin::Written, &[]),
+        (VersionOrigin::Replicated(identity.clone()), &["replica"]),
+        (imported(None), &["imported"]),
+        (imported(Some(Proof::PartETags)), &["imported", "proof"]),
+        (same_version(None), &["restored"]),
+        (
+            same_version(Some(etag.clone())),
+            &["restored", "restored_etag"],
+        ),
+        (new_version, &["restored_etag"]),
+    ]
+}
+
+/// Returns the stored form of a replication state in which these fields of the origin are set.
+fn state_with(fields: &[&str], identity: &Replica, etag: &ETag) -> proto::ReplicationState {
+    let identity_in = |field| fields.contains(&field).then(|| identity.into());
+    let proof = fields
+        .contains(&"proof")
+        .then_some(proto::ImportProof::PartEtags);
+    proto::ReplicationState {
+        replica: identity_in("replica"),
+        imported: identity_in("imported"),
+        proof: proof.unwrap_or_default().into(),
+        restored: identity_in("restored"),
+        restored_etag: fields.contains(&"restored_etag").then(|| etag.into()),
+        change: 3,
+        settings_changed_ms: 4,
+        copies: vec![proto::CopyState::default()],
+    }
+}
+
+#[test]
+fn each_stored_origin_keeps_its_bytes_and_other_combinations_are_invalid() {
+    const FIELDS: [&str; 5] = ["replica", "imported", "proof", "restored", "restored_etag"];
+    let etag = ETag::from_parts([1; 16], 2);
+    let mut valid = 0;
+    for own_etag in [None, Some(ETag::from_md5([2; 16]))] {
+        let identity = Replica {
+            version: VersionId::new(Order::new(5), 6),
+            last_modified: Timestamp::from_millis(7),
+            etag: own_etag,
+        };
+        let origins = stored_origins(&identity, &etag);
+        for subset in 0..1 << FIELDS.len() {
+            let chosen = (0..FIELDS.len()).filter(|bit| subset & (1 << bit) != 0);
+            let fields: Vec<_> = chosen.map(|bit| FIELDS[bit]).collect();
+            let stored = state_with(&fields, &identity, &etag).encode_to_vec();
+            let message = proto::ReplicationState::decode(stored.as_slice()).unwrap();
+            let decoded = ReplicationState::try_from(message);
+            let Some((origin, _)) = origins.iter().find(|(_, names)| *names == fields) else {
+                assert!(
+                    matches!(decoded, Err(DecodeError::Rule { .. })),
+                    "{fields:?}"
+                );
+                continue;
+            };
+            let state = decoded.unwrap();
+            assert_eq!(state.origin, *origin);
+            let encoded = proto::ReplicationState::from(&state).encode_to_vec();
+            assert_eq!(encoded, stored, "{fields:?}");
+            valid += 1;
+        }
+    }
+    assert_eq!(valid, 2 * 7);
 }

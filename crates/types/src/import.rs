@@ -77,7 +77,7 @@ pub enum Proof {
     SecondReadAfterMismatch,
 }
 
-/// Step of an import. Objects arrive by `PutObject` and `CreateUpload`, with `ReplicationState::imported`.
+/// Step of an import. Objects arrive by `PutObject` and `CreateUpload`, with `VersionOrigin::Imported`.
 ///
 /// The import begins when an empty bucket gets a document of the kind `Import`.
 #[derive(Debug, Clone, PartialEq, Eq)]

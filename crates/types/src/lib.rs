@@ -21,7 +21,7 @@
 //! - `archive` describes versions whose bytes are in a cold tier.
 //! - `encryption` defines sealed data keys, cluster keys and the length of encrypted bodies.
 //! - `key_names` validates the names and ids of encryption keys.
-//! - `replication` defines the identity of a replica, and the state of a version's copies.
+//! - `replication` defines the origin of a version, and the state of its copies.
 //! - `import` describes the import of a bucket from another server.
 //! - `account` defines accounts and their access keys.
 //!

@@ -1,47 +1,22 @@
-//! Replication of versions between buckets: the identity of a replica, and the state of a version's copies.
+//! Replication of versions between buckets: the origin of a version, and the state of its copies.
 
+mod origin;
+
+pub use self::origin::{Replica, RestoredAs, VersionOrigin};
 use crate::account::CanonicalId;
-use crate::etag::ETag;
 use crate::id::{BucketId, VersionId};
-use crate::import::Proof;
 use crate::lock::ObjectLock;
 use crate::name::ObjectKey;
 use crate::tag::Tags;
 use crate::time::Timestamp;
 
-/// Attributes that a replica takes from its source, instead of getting them from its commit.
-///
-/// A replica is inserted at the order of its id, and is never the null version. If the key has that version
-/// already, the commit changes no version and reports the existing one. It is refused with
-/// `InvalidBucketState` unless versioning is enabled, and with `ReplicaConflict` or `ReplicaFromFuture`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Replica {
-    /// Id that the source assigned.
-    pub version: VersionId,
-    /// Commit time at the source.
-    pub last_modified: Timestamp,
-    /// ETag that replaces the computed one. Under SSE-KMS, equal bytes have different ETags.
-    pub etag: Option<ETag>,
-}
-
 /// Replication state of a version or delete marker.
 ///
-/// A new object or upload has one only if it is imported, restored or a replica: see [`Self::of_replica`].
+/// A new object or upload has one only if it is imported, restored or a replica: see [`Self::new`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReplicationState {
-    /// Identity from the source; `None` if the version was created in this bucket.
-    pub replica: Option<Replica>,
-    /// Identity on the server from which the version was imported. Without a foreign id, it is the null version.
-    /// For replication, an imported version is an original.
-    pub imported: Option<Replica>,
-    /// Verification of an imported version's bytes; `None` if it was imported before apply version 10.
-    pub proof: Option<Proof>,
-    /// Identity that the version had in the backup from which it was restored. The version is inserted under the
-    /// rules for a [`Replica`], but is an original for replication.
-    pub restored: Option<Replica>,
-    /// ETag from a backup, which replaces the computed one. It needs no identity. If the parts of an upload with
-    /// this field yield no checksum, the full-object checksum of the completion is stored unverified.
-    pub restored_etag: Option<ETag>,
+    /// Way in which the version has come into the bucket.
+    pub origin: VersionOrigin,
     /// Sequence number in the change feed of the last change that may need a copy: the creation, or a change
     /// of tags, lock or ACL. Changes count only if the bucket had a replication configuration, and if neither
     /// replication nor a lifecycle rule made them. 0 without such a change.
@@ -127,7 +102,7 @@ pub enum ReplicationMutation {
         /// 1 to 1,000 states.
         copies: Vec<RecordedCopy>,
     },
-    /// Inserts a delete marker from a backup: see [`ReplicationState::restored`]. The reply is `Done`.
+    /// Inserts a delete marker from a backup: see [`RestoredAs::SameVersion`]. The reply is `Done`.
     RestoreMarker {
         /// Bucket of the key.
         bucket: BucketId,
@@ -144,31 +119,20 @@ impl ReplicationState {
     /// Maximum number of destinations with a state.
     pub const MAX_COPIES: usize = 32;
 
-    /// Creates the state with which a replica is committed.
-    pub fn of_replica(replica: Replica, settings_changed: Timestamp) -> Self {
+    /// Creates the state with which a version of this origin is committed.
+    pub fn new(origin: VersionOrigin) -> Self {
         Self {
-            replica: Some(replica),
-            settings_changed,
+            origin,
             ..Self::default()
         }
     }
 
-    /// Returns the identity of a replica, or of an imported or restored version.
-    #[must_use]
-    pub fn identity(&self) -> Option<&Replica> {
-        let foreign = self.replica.as_ref().or(self.imported.as_ref());
-        foreign.or(self.restored.as_ref())
-    }
-
-    /// Returns the ETag that replaces the computed one.
-    pub fn kept_etag(&self) -> Option<&ETag> {
-        let of_identity = self.identity().and_then(|one| one.etag.as_ref());
-        of_identity.or(self.restored_etag.as_ref())
-    }
-
-    /// Whether the version has its identity or its ETag from a backup.
-    pub const fn is_restored(&self) -> bool {
-        self.restored.is_some() || self.restored_etag.is_some()
+    /// Creates the state with which a replica is committed, with the time of its settings at the source.
+    pub fn of_replica(replica: Replica, settings_changed: Timestamp) -> Self {
+        Self {
+            settings_changed,
+            ..Self::new(VersionOrigin::Replicated(replica))
+        }
     }
 
     /// Returns the state of the copy at a destination, which may be that of an earlier change.

@@ -10,7 +10,7 @@ use crate::acl::Acl;
 use crate::id::Epoch;
 use crate::lock::{BucketLock, ObjectLock};
 use crate::namespace::feed::{FeedLimits, Subscription};
-use crate::replication::ReplicationState;
+use crate::replication::{ReplicationState, VersionOrigin};
 use crate::tag::Tags;
 use crate::version::Versioning;
 
@@ -169,6 +169,14 @@ pub struct ObjectSettings {
     pub lock: ObjectLock,
     /// Replication state; `None` if replication has never concerned the version.
     pub replication: Option<Box<ReplicationState>>,
+}
+
+impl ObjectSettings {
+    /// Returns the origin of the version or upload, which is `Written` without a replication state.
+    pub fn origin(&self) -> &VersionOrigin {
+        let state = self.replication.as_deref();
+        state.map_or(&VersionOrigin::Written, |state| &state.origin)
+    }
 }
 
 impl ObjectSettings {

@@ -14,7 +14,7 @@ use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{PartContent, WriteCondition, extents};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Content, Extent, ObjectVersion};
-use cairn_types::replication::{Replica, ReplicationState};
+use cairn_types::replication::{Replica, ReplicationState, RestoredAs, VersionOrigin};
 use tokio::sync::Semaphore;
 
 pub(super) use self::repair::Condition;
@@ -158,8 +158,7 @@ impl<'a> Copier<'a> {
     ) -> Result<(), Failure> {
         let mut staged = self.stage(original, body, target).await?;
         // The ETag of an imported version need not derive from its bytes, and encrypted bytes do not show that.
-        let state = original.version.settings.replication.as_deref();
-        let was_kept = state.and_then(ReplicationState::kept_etag).is_some();
+        let was_kept = original.version.settings.origin().kept_etag().is_some();
         let metadata = original.stored_metadata(placement, was_kept || staged.etag() != body.etag);
         let engine = &self.destination.engine;
         let committing = engine.commit(target, &mut staged, &metadata, &placement.condition);
@@ -217,14 +216,16 @@ impl<'a> Copier<'a> {
 impl Original<'_> {
     /// Returns the complete metadata of the copy. With `keeps_etag`, the original's ETag replaces the computed one.
     fn stored_metadata(&self, placement: &Placement<'_>, keeps_etag: bool) -> ObjectMetadata {
-        let state = ReplicationState {
-            restored: placement.identity.clone(),
-            restored_etag: keeps_etag.then(|| self.version.etag.clone()),
-            ..ReplicationState::default()
+        let etag = keeps_etag.then(|| self.version.etag.clone());
+        let restored = match placement.identity.clone() {
+            Some(identity) => Some(RestoredAs::SameVersion { identity, etag }),
+            None => etag.map(|etag| RestoredAs::NewVersion { etag }),
         };
+        let origin = restored.map(VersionOrigin::Restored);
         let mut metadata = self.metadata.clone();
         metadata.headers.encryption = self.sealing.encryption.clone().map(Box::new);
-        metadata.settings.replication = state.is_restored().then(|| Box::new(state));
+        metadata.settings.replication =
+            origin.map(|origin| Box::new(ReplicationState::new(origin)));
         metadata
     }
 }

@@ -52,7 +52,11 @@ pub(super) fn complete<S: Store>(
         None => return Err(Refusal::NoSuchUpload.into()),
     };
     check_part_list(completion, &info)?;
-    let recorder = Recorder::new(upload.bucket, &bucket, replica::cause_of(&info.settings));
+    let recorder = Recorder::new(
+        upload.bucket,
+        &bucket,
+        replica::cause_of(info.settings.origin()),
+    );
     import::check_writer(context, upload.bucket, &bucket, &upload.key, recorder.cause)?;
     let versions = KeyVersions::read(context, recorder, bucket.versioning, &upload.key)?;
     check_conditions(&versions, &info, completion.condition)?;
@@ -129,8 +133,7 @@ fn repeated_reply<S: Store>(
         .into());
     };
     let numbers = parts.iter().map(|part| part.number);
-    let state = completed.settings.replication.as_ref();
-    let source_etag = state.and_then(|state| state.kept_etag());
+    let source_etag = completed.settings.origin().kept_etag();
     let is_same = !completion.parts.is_empty()
         && (numbers.eq(completion.parts.iter().map(|part| part.number))
             || parts == completion.slices)
@@ -164,7 +167,8 @@ fn check_conditions(
 
 fn check_part_list(completion: &Completion<'_>, info: &UploadInfo) -> Result<(), Refusal> {
     if !completion.slices.is_empty() {
-        limits::require(upload::is_restore(info), "only a restore can name slices")?;
+        let is_restored = info.settings.origin().is_restored();
+        limits::require(is_restored, "only a restore can name slices")?;
         check_numbers(completion.slices.iter().map(|slice| slice.number))?;
         if matches!(completion.parts, [whole] if whole.number == 0) {
             return Ok(());
@@ -259,8 +263,9 @@ fn check_lengths(
 
 /// Returns the declared checksum if the upload comes from a backup, whose parts lack their default checksums.
 fn restored_checksum(info: &UploadInfo, declared: Option<&Checksum>) -> Option<ObjectChecksum> {
+    let is_restored = info.settings.origin().is_restored();
     Some(ObjectChecksum {
-        checksum: declared.filter(|_| upload::is_restore(info))?.clone(),
+        checksum: declared.filter(|_| is_restored)?.clone(),
         kind: ChecksumKind::FullObject,
     })
 }

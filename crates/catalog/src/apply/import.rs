@@ -8,7 +8,7 @@ use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{DeleteTarget, Deleted, UploadKey};
 use cairn_types::namespace::feed::{ConsumerKind, FeedId, Stream};
 use cairn_types::namespace::{DataReply, IMPORT_LOCK_VERSION, Refusal};
-use cairn_types::replication::{Replica, ReplicatedChange, ReplicationState};
+use cairn_types::replication::{Replica, ReplicatedChange, VersionOrigin};
 use cairn_types::time::Timestamp;
 use cairn_types::version::NamedVersion;
 
@@ -147,12 +147,9 @@ pub(super) fn is_cancelled<S: Store>(
         && record::scan::<_, AdoptionRow>(context.rows(), &prefix, &prefix, 1)?.is_empty())
 }
 
-/// Whether a new version with this state is an imported null version.
-pub(super) fn is_null(state: &ReplicationState) -> bool {
-    state
-        .imported
-        .as_ref()
-        .is_some_and(|one| one.version.foreign().is_none())
+/// Whether a new version of this origin is an imported null version.
+pub(super) fn is_null(origin: &VersionOrigin) -> bool {
+    matches!(origin, VersionOrigin::Imported { identity, .. } if identity.version.foreign().is_none())
 }
 
 /// Removes some adoptions, and returns whether more may remain.
@@ -188,8 +185,11 @@ fn prove<S: Store>(
 ) -> Result<(), Error> {
     let mut info = upload::find_open(context, upload)?.ok_or(Refusal::NoSuchUpload)?;
     let state = info.settings.replication.as_mut();
-    let state = state.filter(|state| state.imported.is_some());
-    state.ok_or(Refusal::NoSuchUpload)?.proof = Some(proof);
+    let Some(VersionOrigin::Imported { proof: stored, .. }) = state.map(|state| &mut state.origin)
+    else {
+        return Err(Refusal::NoSuchUpload.into());
+    };
+    *stored = Some(proof);
     // The algorithm stays, because the parts have checksums only in that one.
     let algorithm = info.checksum.map(|(algorithm, _)| algorithm);
     info.checksum = algorithm
@@ -209,16 +209,16 @@ fn mirror<S: Store>(
 ) -> Result<(), Error> {
     match *change {
         ReplicatedChange::Marker { last_modified, .. } => {
-            let imported = Some(Replica {
+            let identity = Replica {
                 version,
                 last_modified,
                 etag: None,
-            });
-            let state = ReplicationState {
-                imported,
-                ..ReplicationState::default()
             };
-            replica::insert_marker(context, bucket, key, state, None)
+            let origin = VersionOrigin::Imported {
+                identity,
+                proof: None,
+            };
+            replica::insert_marker(context, bucket, key, origin, None)
         }
         ReplicatedChange::Delete { .. } => {
             // A newer copy may have the same foreign id.

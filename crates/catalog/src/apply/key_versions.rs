@@ -15,7 +15,6 @@ use cairn_types::namespace::data::{
 };
 use cairn_types::namespace::feed::ChangeKind;
 use cairn_types::object::Content;
-use cairn_types::replication::ReplicationState;
 use cairn_types::time::Timestamp;
 use cairn_types::version::{NamedVersion, Versioning};
 use sha2::{Digest, Sha256};
@@ -283,7 +282,7 @@ impl<'a> KeyVersions<'a> {
         let bucket = self.bucket;
         let key = self.key;
         let mut range = context.range(bucket)?;
-        let order = match version.replication().and_then(ReplicationState::identity) {
+        let order = match version.origin().identity() {
             Some(replica) => {
                 range.order = range.order.max(replica.version.order());
                 replica.version.order()

@@ -30,7 +30,7 @@ pub(super) fn put<S: Store>(
     let row = context.writable_bucket(bucket)?;
     limits::check_object(object, context.apply_version())?;
     object_settings::check_initial_lock(&row, &object.settings.lock)?;
-    let recorder = Recorder::new(bucket, &row, replica::cause_of(&object.settings));
+    let recorder = Recorder::new(bucket, &row, replica::cause_of(object.settings.origin()));
     import::check_writer(context, bucket, &row, key, recorder.cause)?;
     let versions = KeyVersions::read(context, recorder, row.versioning, key)?;
     versions.check_condition(condition)?;

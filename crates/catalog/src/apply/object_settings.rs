@@ -15,7 +15,6 @@ use cairn_types::time::Timestamp;
 use super::context::CommandContext;
 use super::feed::changes::{Cause, Recorder};
 use super::lifecycle::schedule::{self, KeyChange};
-use super::replication::replica;
 use super::{import, limits};
 use crate::error::Error;
 use crate::key;
@@ -130,7 +129,7 @@ pub(super) fn initial_lock(
     let requested = settings.lock;
     let default = bucket
         .and_then(|lock| lock.default)
-        .filter(|_| replica::cause_of(settings) != Cause::Import);
+        .filter(|_| !settings.origin().is_imported());
     let default = default.map(|default| Retention {
         mode: default.mode,
         until: default.period.after(now),

@@ -10,8 +10,8 @@ use cairn_types::namespace::feed::ChangeKind;
 use cairn_types::namespace::{DataReply, Refusal};
 use cairn_types::replication::{
     CopyState, RecordedCopy, Replica, ReplicatedChange, ReplicationMutation, ReplicationState,
+    RestoredAs, VersionOrigin,
 };
-use cairn_types::time::Timestamp;
 use cairn_types::version::NamedVersion;
 
 use self::settings::ReplicatedSettings;
@@ -52,11 +52,11 @@ pub(super) fn change<S: Store>(
         } => {
             let row = context.bucket(*bucket)?;
             import::check_writer(context, *bucket, &row, key, Cause::Restore)?;
-            let state = ReplicationState {
-                restored: Some(identity.clone()),
-                ..ReplicationState::default()
-            };
-            replica::insert_marker(context, *bucket, key, state, owner.clone())?;
+            let origin = VersionOrigin::Restored(RestoredAs::SameVersion {
+                identity: identity.clone(),
+                etag: None,
+            });
+            replica::insert_marker(context, *bucket, key, origin, owner.clone())?;
             Ok(DataReply::Done)
         }
     }
@@ -86,8 +86,8 @@ fn receive<S: Store>(
                 last_modified,
                 etag: None,
             };
-            let state = ReplicationState::of_replica(replica, Timestamp::default());
-            replica::insert_marker(context, bucket, key, state, owner.clone())
+            let origin = VersionOrigin::Replicated(replica);
+            replica::insert_marker(context, bucket, key, origin, owner.clone())
         }
         ReplicatedChange::Delete { bypass_governance } => {
             let target = DeleteTarget {

@@ -40,7 +40,7 @@ pub(super) fn create<S: Store>(
     if let Some(state) = &upload.settings.replication {
         replica::check(&row, state, context.date())?;
     }
-    let recorder = Recorder::new(bucket, &row, replica::cause_of(&upload.settings));
+    let recorder = Recorder::new(bucket, &row, replica::cause_of(upload.settings.origin()));
     import::check_writer(context, bucket, &row, key, recorder.cause)?;
     let versions = KeyVersions::read(context, recorder, row.versioning, key)?;
     versions.check_condition(&upload.condition)?;
@@ -104,7 +104,7 @@ pub(super) fn put_part<S: Store>(
         return Err(refusal_without_upload(number, part, apply_version).into());
     };
     // Part 0 is the body of a source without parts, which a version with slices has taken over.
-    if number != 0 || !is_restore(&info) {
+    if number != 0 || !info.settings.origin().is_restored() {
         limits::check_part_number(number)?;
     }
     limits::check_part(part, BodyForm::of(&info.headers, apply_version))?;
@@ -137,12 +137,6 @@ pub(super) fn put_part<S: Store>(
     blob::add_references(context, &referrer, extents(&part.content))?;
     quota.finish(context)?;
     Ok(DataReply::PartCommitted { last_modified })
-}
-
-/// Whether an upload brings back a version from a backup.
-pub(super) fn is_restore(info: &UploadInfo) -> bool {
-    let state = info.settings.replication.as_deref();
-    state.is_some_and(|state| state.restored_etag.is_some())
 }
 
 /// Stores and counts a part of an open upload, and frees an earlier part with the same number. Returns the

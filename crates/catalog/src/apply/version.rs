@@ -3,6 +3,7 @@
 use cairn_types::namespace::{
     DataMutation, IMPORT_PROOF_VERSION, Mutation, PART_SHARING_VERSION, Refusal,
 };
+use cairn_types::replication::VersionOrigin;
 
 /// Prepares a mutation to be proposed under `apply_version`. The leader must call this first, because
 /// replicas that run an older release would ignore newer fields and diverge, or would stop at unknown values.
@@ -30,8 +31,10 @@ pub fn adapt_to_version(mutation: &mut Mutation, apply_version: u32) -> Result<(
             }
         }
         (..IMPORT_PROOF_VERSION, Mutation::Data(DataMutation::PutObject { object, .. })) => {
-            if let Some(state) = &mut object.settings.replication {
-                state.proof = None;
+            if let Some(state) = &mut object.settings.replication
+                && let VersionOrigin::Imported { proof, .. } = &mut state.origin
+            {
+                *proof = None;
             }
         }
         _ => {}

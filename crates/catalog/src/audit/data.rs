@@ -297,10 +297,8 @@ fn check_version<S: Store>(
     let is_known_as_null = key_row.is_some_and(|key_row| key_row.null == Some(order));
     let problem = "a version and its key disagree on whether it is the null version";
     row.require(is_known_as_null == version.is_null(), problem);
-    if let Some(replica) = version
-        .replication()
-        .and_then(|state| state.replica.as_ref().or(state.restored.as_ref()))
-    {
+    let origin = version.origin();
+    if let Some(replica) = origin.identity().filter(|_| !origin.is_imported()) {
         let is_same = replica.version == version.id(order)
             && replica.last_modified == version.last_modified()
             && !version.is_null();

@@ -154,10 +154,7 @@ fn is_imported<S: Store>(store: &S, upload: &UploadKey) -> Result<bool, StoreErr
     let Some(UploadRow::Open(info)) = record::get(store, &key::data::upload(upload))? else {
         return Ok(false);
     };
-    Ok(info
-        .settings
-        .replication
-        .is_some_and(|state| state.imported.is_some()))
+    Ok(info.settings.origin().is_imported())
 }
 
 /// Rows and common prefixes collected for a page.

@@ -15,7 +15,7 @@ use cairn_types::id::{Order, VersionId};
 use cairn_types::import::ForeignId;
 use cairn_types::name::ObjectKey;
 use cairn_types::object::{Content, ObjectHeaders, ObjectVersion};
-use cairn_types::replication::ReplicationState;
+use cairn_types::replication::{ReplicationState, VersionOrigin};
 use cairn_types::settings::ObjectSettings;
 use cairn_types::storage_class::StorageClass;
 use cairn_types::time::Timestamp;
@@ -206,6 +206,11 @@ impl VersionRow {
         }
     }
 
+    pub(crate) fn origin(&self) -> &VersionOrigin {
+        let state = self.replication();
+        state.map_or(&VersionOrigin::Written, |state| &state.origin)
+    }
+
     /// Returns the replication state, and first creates it if the version has none.
     pub(crate) fn replication_mut(&mut self) -> &mut ReplicationState {
         match self {
@@ -346,6 +351,6 @@ impl Record for VersionRow {
 }
 
 fn version_id(order: Order, random: u64, state: Option<&ReplicationState>) -> VersionId {
-    let foreign = state.and_then(|state| state.identity()?.version.foreign());
+    let foreign = state.and_then(|state| state.origin.identity()?.version.foreign());
     VersionId::new(order, random).with_foreign(foreign)
 }

@@ -9,7 +9,7 @@ use cairn_types::namespace::data::{DeleteTarget, ListUploads};
 use cairn_types::namespace::feed::ConsumerKind;
 use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView, Refusal};
 use cairn_types::object::NewUpload;
-use cairn_types::replication::{Replica, ReplicatedChange, ReplicationState};
+use cairn_types::replication::{Replica, ReplicatedChange, ReplicationState, VersionOrigin};
 use cairn_types::settings::{Document, DocumentKind, SettingChange};
 use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
@@ -34,15 +34,15 @@ fn id(order: u64, name: &str) -> VersionId {
 }
 
 pub(crate) fn imported(version: VersionId) -> Box<ReplicationState> {
-    let imported = Some(Replica {
+    let identity = Replica {
         version,
         last_modified: Timestamp::from_millis(1_000),
         etag: None,
-    });
-    Box::new(ReplicationState {
-        imported,
-        ..ReplicationState::default()
-    })
+    };
+    Box::new(ReplicationState::new(VersionOrigin::Imported {
+        identity,
+        proof: None,
+    }))
 }
 
 fn import(group: &mut Group, version: VersionId) -> MutationResult {

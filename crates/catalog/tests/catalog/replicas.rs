@@ -9,6 +9,7 @@ use cairn_types::namespace::{DataMutation, DataReply, Refusal};
 use cairn_types::object::NewUpload;
 use cairn_types::replication::{
     CopyState, RecordedCopy, Replica, ReplicatedChange, ReplicationMutation, ReplicationState,
+    RestoredAs, VersionOrigin,
 };
 use cairn_types::settings::{ObjectSettings, Quota, SettingChange};
 use cairn_types::tag::Tags;
@@ -395,10 +396,11 @@ fn restored_version_returns_to_its_place_once_and_is_an_original() {
     let identity = replica(2, 1);
     for _ in 0..2 {
         let mut new = object(7, group.new_body(7));
-        new.settings.replication = Some(Box::new(ReplicationState {
-            restored: Some(identity.clone()),
-            ..ReplicationState::default()
-        }));
+        let origin = VersionOrigin::Restored(RestoredAs::SameVersion {
+            identity: identity.clone(),
+            etag: None,
+        });
+        new.settings.replication = Some(Box::new(ReplicationState::new(origin)));
         group.put("a", new).unwrap();
         let marker = ReplicationMutation::RestoreMarker {
             bucket: BUCKET,
@@ -414,7 +416,7 @@ fn restored_version_returns_to_its_place_once_and_is_an_original() {
     for restored in &versions[1..] {
         assert_eq!(restored.last_modified, identity.last_modified);
         let state = restored.replication.as_ref().unwrap();
-        assert!(state.replica.is_none() && state.change > 0);
+        assert!(state.origin.is_restored() && state.change > 0);
     }
     group.audit();
 }
@@ -424,10 +426,8 @@ fn restored_etag_needs_neither_an_identity_nor_versioning() {
     let mut group = Group::with_bucket();
     let etag = ETag::from_md5([9; 16]);
     let mut new = object(7, group.new_body(7));
-    new.settings.replication = Some(Box::new(ReplicationState {
-        restored_etag: Some(etag.clone()),
-        ..ReplicationState::default()
-    }));
+    let origin = VersionOrigin::Restored(RestoredAs::NewVersion { etag: etag.clone() });
+    new.settings.replication = Some(Box::new(ReplicationState::new(origin)));
     group.put("a", new).unwrap();
     let stored = group.newest("a");
     assert!(stored.is_null);

@@ -20,6 +20,7 @@ use cairn_types::replication::Replica;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use http::Method;
 
+use super::imported_state;
 use crate::attributes::{Attributes, content_len, read_document, text};
 use crate::error::is_temporary;
 use crate::page::PAGE_LEN;
@@ -301,7 +302,8 @@ impl Link {
                 && info.settings.tags == attributes.settings.tags
                 && info.settings.lock == attributes.settings.lock
         };
-        let (metadata, options) = self.prepare(attributes, identity).await?;
+        let (mut metadata, options) = self.prepare(attributes).await?;
+        metadata.settings.replication = Some(imported_state(identity.clone(), None));
         let earlier = self.own_uploads(Some(target.key.as_str())).await?;
         let Some((key, info)) = earlier.into_iter().find(|(_, info)| is_same(info)) else {
             let new = NewUpload {
@@ -497,7 +499,8 @@ fn usual_layout(version: &Version) -> Option<PartLayout> {
 }
 
 fn imported(info: &UploadInfo) -> Option<&Replica> {
-    info.settings.replication.as_ref()?.imported.as_ref()
+    let origin = info.settings.origin();
+    origin.identity().filter(|_| origin.is_imported())
 }
 
 #[cfg(test)]

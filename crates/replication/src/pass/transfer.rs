@@ -140,8 +140,9 @@ impl Pass {
 /// Describes the bytes of a version without parts.
 fn whole_body(version: &Version, object: &ObjectVersion) -> Body {
     // The ETag from the source of an import or from a backup need not be an MD5.
-    let is_kept = version.state.imported.is_some()
-        || version.state.restored_etag.is_some()
+    let origin = &version.state.origin;
+    let is_kept = origin.is_imported()
+        || (origin.is_restored() && origin.kept_etag().is_some())
         || version.id.foreign().is_some();
     Body {
         range: 0..travel_len(object),

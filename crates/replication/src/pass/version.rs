@@ -144,7 +144,7 @@ impl Pass {
         if (is_settled && !is_resync) || walk.is_some_and(|walk| !walk.covers(rule, state.change)) {
             return None;
         }
-        if state.replica.is_some() && !walk.is_some_and(|walk| walk.includes_replicas) {
+        if state.origin.is_replicated() && !walk.is_some_and(|walk| walk.includes_replicas) {
             let is_known = self.link.remote_id(version.id, state.copy(name)).is_some();
             return (is_known && rule.replica_modifications == Some(true) && state.change > 0)
                 .then_some(Need::Settings);
@@ -203,7 +203,7 @@ impl Pass {
             self.send_settings(version, &object.settings, id).await?;
         }
         // ACLs have no time of change, so that of a replica could overwrite a newer one.
-        if (is_absent || version.state.replica.is_none())
+        if (is_absent || !version.state.origin.is_replicated())
             && !self.link.send_acl(object, rule, id).await?
         {
             self.results().state.count([Omission::Acl]);

@@ -163,7 +163,7 @@ fn write_version(
     // An imported history keeps the precision of its source. A version that has not arrived yet has no order.
     let state = listed.replication.as_ref();
     let is_imported =
-        listed.version.order().get() == 0 || state.is_some_and(|state| state.imported.is_some());
+        listed.version.order().get() == 0 || state.is_some_and(|state| state.origin.is_imported());
     let format = if is_imported {
         format_iso8601
     } else {

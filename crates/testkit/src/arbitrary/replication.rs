@@ -5,6 +5,7 @@ use cairn_types::import::{ImportMutation, Proof};
 use cairn_types::lock::ObjectLock;
 use cairn_types::replication::{
     CopyState, RecordedCopy, Replica, ReplicatedChange, ReplicationMutation, ReplicationState,
+    RestoredAs, VersionOrigin,
 };
 use proptest::collection::vec;
 use proptest::option;
@@ -91,34 +92,32 @@ fn proof() -> impl Strategy<Value = Proof> {
 }
 
 pub(super) fn replication_state() -> BoxedStrategy<Option<Box<ReplicationState>>> {
-    let identity = option::of(replica()).boxed();
-    let origin = (
-        identity.clone(),
-        identity.clone(),
-        identity,
-        option::of(etag()),
-        option::of(proof()),
-    );
-    let state = (origin, any::<u64>(), timestamp(), vec(copy_state(), 0..3)).prop_map(
-        |(
-            (replica, imported, restored, restored_etag, proof),
+    let fields = (origin(), any::<u64>(), timestamp(), vec(copy_state(), 0..3));
+    let state = fields.prop_map(
+        |(origin, change, settings_changed, copies)| ReplicationState {
+            origin,
             change,
             settings_changed,
             copies,
-        )| {
-            ReplicationState {
-                replica,
-                imported,
-                proof,
-                restored,
-                restored_etag,
-                change,
-                settings_changed,
-                copies,
-            }
         },
     );
     option::weighted(0.2, state.prop_map(Box::new)).boxed()
+}
+
+fn origin() -> BoxedStrategy<VersionOrigin> {
+    let imported = (replica(), option::of(proof()))
+        .prop_map(|(identity, proof)| VersionOrigin::Imported { identity, proof });
+    let same_version = (replica(), option::of(etag()))
+        .prop_map(|(identity, etag)| RestoredAs::SameVersion { identity, etag });
+    let new_version = etag().prop_map(|etag| RestoredAs::NewVersion { etag });
+    prop_oneof![
+        Just(VersionOrigin::Written),
+        replica().prop_map(VersionOrigin::Replicated),
+        imported,
+        same_version.prop_map(VersionOrigin::Restored),
+        new_version.prop_map(VersionOrigin::Restored),
+    ]
+    .boxed()
 }
 
 fn replica() -> BoxedStrategy<Replica> {

@@ -7,7 +7,7 @@ use crate::account::{Account, IssuedKey};
 use crate::checksum::{Checksum, ChecksumAlgorithm, ObjectChecksum};
 use crate::import::ImportMutation;
 use crate::object::Extent;
-use crate::replication::{ReplicationMutation, ReplicationState};
+use crate::replication::ReplicationMutation;
 use crate::settings::{DocumentKind, ObjectSettings, SettingChange};
 use crate::storage_class::StorageClass;
 use crate::version::NamedVersion;
@@ -312,20 +312,17 @@ fn is_restored(mutation: &Mutation) -> bool {
         DataMutation::Replication(ReplicationMutation::RestoreMarker { .. }) => return true,
         _ => return false,
     };
-    let state = settings.replication.as_deref();
-    state.is_some_and(ReplicationState::is_restored)
+    settings.origin().is_restored()
 }
 
 /// Whether a mutation belongs to an import, or has an id that older releases cannot decode.
 fn has_foreign_parts(mutation: &Mutation) -> bool {
     let is_foreign = |named| matches!(named, Some(NamedVersion::Id(id)) if id.foreign().is_some());
     let is_imported = |settings: &ObjectSettings| {
-        settings.replication.as_ref().is_some_and(|state| {
-            state.imported.is_some()
-                || state
-                    .identity()
-                    .is_some_and(|one| one.version.foreign().is_some())
-        })
+        let origin = settings.origin();
+        let identity = origin.identity();
+        origin.is_imported()
+            || identity.is_some_and(|identity| identity.version.foreign().is_some())
     };
     let has_foreign_key = |change: &AccountMutation| match change {
         AccountMutation::PutKey {

@@ -175,8 +175,8 @@ impl Copier<'_> {
                 Err(QueryError::Refused(Refusal::NoSuchUpload)) => continue,
                 info => info?.value,
             };
-            let state = info.settings.replication.as_deref();
-            if state.is_some_and(|state| state.restored_etag.as_ref() == Some(etag)) {
+            let origin = info.settings.origin();
+            if origin.is_restored() && origin.kept_etag() == Some(etag) {
                 found.push((key, info));
             }
         }

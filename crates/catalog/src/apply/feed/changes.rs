@@ -98,9 +98,7 @@ impl Recorder {
         // ACLs travel only from the original to its replicas.
         let is_copied_acl = kind == ChangeKind::PutAcl
             && context.apply_version() >= REPLICATED_ACL_VERSION
-            && version
-                .replication()
-                .is_none_or(|state| state.replica.is_none());
+            && !version.origin().is_replicated();
         if feed.row.consumers.has_replication
             && matches!(self.cause, Cause::Request | Cause::Restore)
             && (needs_copy(kind) || is_copied_acl)

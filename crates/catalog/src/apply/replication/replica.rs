@@ -5,8 +5,7 @@ use cairn_types::id::{BucketId, Order};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::Committed;
-use cairn_types::replication::{Replica, ReplicationState};
-use cairn_types::settings::ObjectSettings;
+use cairn_types::replication::{Replica, ReplicationState, RestoredAs, VersionOrigin};
 use cairn_types::time::Timestamp;
 use cairn_types::version::Versioning;
 
@@ -25,36 +24,30 @@ use crate::store::Store;
 /// bucket get higher orders, so without a limit one replica could use up all of them.
 const MAX_LEAD_MS: u64 = 2 * 3600 * 1000;
 
-/// Returns the cause of a new object or upload with these settings.
-pub(in crate::apply) fn cause_of(settings: &ObjectSettings) -> Cause {
-    let state = settings.replication.as_deref();
-    state.map_or(Cause::Request, cause_of_state)
-}
-
-const fn cause_of_state(state: &ReplicationState) -> Cause {
-    if state.imported.is_some() {
-        Cause::Import
-    } else if state.replica.is_some() || !state.is_restored() {
-        Cause::Replication
-    } else if state.restored.is_some() {
-        Cause::Restore
-    } else {
-        Cause::Request
+/// Returns the cause of a new version or upload of this origin.
+pub(in crate::apply) const fn cause_of(origin: &VersionOrigin) -> Cause {
+    match origin {
+        VersionOrigin::Written | VersionOrigin::Restored(RestoredAs::NewVersion { .. }) => {
+            Cause::Request
+        }
+        VersionOrigin::Replicated(_) => Cause::Replication,
+        VersionOrigin::Imported { .. } => Cause::Import,
+        VersionOrigin::Restored(RestoredAs::SameVersion { .. }) => Cause::Restore,
     }
 }
 
-/// Checks the replication state of a new version or upload, and returns its identity. Only a state with nothing but
-/// a restored ETag has none.
+/// Checks the replication state of a new version or upload, and returns its identity. Only a version that is restored
+/// as a new one has none, and its state must consist of the origin alone.
 pub(in crate::apply) fn check<'a>(
     bucket: &BucketRow,
     state: &'a ReplicationState,
     now: Timestamp,
 ) -> Result<Option<&'a Replica>, Refusal> {
-    let only_etag = ReplicationState {
-        restored_etag: state.restored_etag.clone(),
-        ..ReplicationState::default()
-    };
-    if state.is_restored() && *state == only_etag {
+    let is_new_version = matches!(
+        state.origin,
+        VersionOrigin::Restored(RestoredAs::NewVersion { .. })
+    );
+    if is_new_version && *state == ReplicationState::new(state.origin.clone()) {
         return Ok(None);
     }
     check_identity(bucket, state, now).map(Some)
@@ -67,12 +60,12 @@ fn check_identity<'a>(
     now: Timestamp,
 ) -> Result<&'a Replica, Refusal> {
     let is_new = state.change == 0 && state.copies.is_empty();
-    let Some(replica) = state.identity().filter(|_| is_new) else {
+    let Some(replica) = state.origin.identity().filter(|_| is_new) else {
         return Err(limits::malformed(
             "a new version cannot have the replication state of another one",
         ));
     };
-    let fits_versioning = if state.imported.is_some() {
+    let fits_versioning = if state.origin.is_imported() {
         bucket.versioning.is_some() || replica.version.foreign().is_none()
     } else {
         bucket.versioning == Some(Versioning::Enabled)
@@ -116,21 +109,21 @@ pub(in crate::apply) fn adopt_identity<S: Store>(
     let Some(state) = &object.settings.replication else {
         return Ok(None);
     };
-    if let Some(etag) = state.kept_etag() {
+    if let Some(etag) = state.origin.kept_etag() {
         object.etag = etag.clone();
     }
     let Some(replica) = check(row, state, context.date())? else {
         return Ok(None);
     };
     object.random = replica.version.random();
-    object.is_null = import::is_null(state);
+    object.is_null = import::is_null(&state.origin);
     object.last_modified = replica.last_modified;
     let order = replica.version.order();
     match context.get(&key::data::version(bucket, key, order))? {
-        None => check_name(context, bucket, key, state).map(|()| None),
+        None => check_name(context, bucket, key, &state.origin).map(|()| None),
         Some(VersionRow::Object(stored))
             if (stored.random, stored.len) == (object.random, object.len)
-                && (state.kept_etag().is_none() || stored.etag == object.etag) =>
+                && (state.origin.kept_etag().is_none() || stored.etag == object.etag) =>
         {
             Ok(Some(committed_object(order, &stored)))
         }
@@ -143,22 +136,23 @@ pub(in crate::apply) fn insert_marker<S: Store>(
     context: &mut CommandContext<'_, S>,
     bucket: BucketId,
     key: &ObjectKey,
-    state: ReplicationState,
+    origin: VersionOrigin,
     owner: Option<CanonicalId>,
 ) -> Result<(), Error> {
     let row = context.writable_bucket(bucket)?;
+    let state = ReplicationState::new(origin);
     let replica = check_identity(&row, &state, context.date())?;
     let id = replica.version;
     let last_modified = replica.last_modified;
-    let cause = cause_of_state(&state);
+    let cause = cause_of(&state.origin);
     match context.get(&key::data::version(bucket, key, id.order()))? {
-        None => check_name(context, bucket, key, &state)?,
+        None => check_name(context, bucket, key, &state.origin)?,
         Some(VersionRow::DeleteMarker(stored)) if stored.random == id.random() => return Ok(()),
         Some(_) => return Err(Refusal::ReplicaConflict.into()),
     }
     let mut marker = VersionRow::DeleteMarker(DeleteMarkerRow {
         random: id.random(),
-        is_null: import::is_null(&state),
+        is_null: import::is_null(&state.origin),
         last_modified,
         owner,
         replication: Some(Box::new(state)),
@@ -174,14 +168,17 @@ fn check_name<S: Store>(
     context: &CommandContext<'_, S>,
     bucket: BucketId,
     key: &ObjectKey,
-    state: &ReplicationState,
+    origin: &VersionOrigin,
 ) -> Result<(), Error> {
-    let is_taken = match state.identity().and_then(|one| one.version.foreign()) {
+    let is_taken = match origin
+        .identity()
+        .and_then(|identity| identity.version.foreign())
+    {
         Some(id) => context
             .get(&key::data::foreign_id(bucket, key, id.as_str()))?
             .is_some(),
         None => {
-            import::is_null(state)
+            import::is_null(origin)
                 && context
                     .get(&key::data::object_key(bucket, key))?
                     .is_some_and(|row| row.null.is_some())

@@ -6,7 +6,7 @@ use cairn_types::namespace::data::{
 };
 use cairn_types::namespace::{DataMutation, DataQuery, DataView, Mutation, Refusal};
 use cairn_types::object::{Content, NewPart, NewUpload, ObjectVersion, PartSpan};
-use cairn_types::replication::ReplicationState;
+use cairn_types::replication::{ReplicationState, RestoredAs, VersionOrigin};
 use cairn_types::settings::{Quota, SettingChange};
 
 use super::parts::{share, sharing};
@@ -115,10 +115,8 @@ fn restoring(upload: &UploadKey, numbers: &[u16], slices: &[(u16, u64)]) -> Data
 
 fn create_restore(group: &mut Group) -> UploadKey {
     let mut new = NewUpload::default();
-    new.settings.replication = Some(Box::new(ReplicationState {
-        restored_etag: Some(etag()),
-        ..ReplicationState::default()
-    }));
+    let origin = VersionOrigin::Restored(RestoredAs::NewVersion { etag: etag() });
+    new.settings.replication = Some(Box::new(ReplicationState::new(origin)));
     create_from(group, "b", new)
 }
 

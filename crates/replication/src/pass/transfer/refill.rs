@@ -54,7 +54,7 @@ impl Pass {
                 headers::encryption_mode(object),
                 Some(EncryptionMode::Kms(_))
             ) && lost.part == 0
-                && version.state.replica.is_none();
+                && !version.state.origin.is_replicated();
             let etag_key = reader.key.clone().filter(|_| is_masked_here);
             let request = self.link.object(&version.key).put();
             let request = self
