@@ -24,7 +24,8 @@
 //! # Modules
 //!
 //! - `engine` defines `Engine`, with its configuration and shared state.
-//! - `put` is the write path: it makes the bytes of a body durable, and then commits them.
+//! - `put` is the write path: it makes the bytes of a body durable, and then commits them. It also
+//!   has the resumable writer of foreign versions in parts.
 //! - `source` defines the trait that supplies the body of a write.
 //! - `receive` takes a client's bytes into memory, or into a spool file if the client is slow.
 //! - `placement` chooses the placement group for a new blob.
@@ -55,6 +56,7 @@ pub use copy::{CopyFrom, CopySource};
 pub use engine::{Config, Dependencies, Engine, Target};
 pub use error::{READ_ATTEMPTS_MAX, ReadError, StageError};
 pub use get::{BlobReader, Download};
+pub use put::foreign::{EarlierUpload, FilledUpload, ForeignVersion};
 pub use put::probe::WriteProbe;
 pub use put::recode::{RecodeError, Recoded};
 pub use put::refill::{DataCheck, LostBody, Refill, RefillError};

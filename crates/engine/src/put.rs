@@ -5,6 +5,7 @@ mod blob;
 pub(crate) mod body;
 pub(crate) mod digest;
 mod encrypt;
+pub(crate) mod foreign;
 pub(crate) mod narrow;
 pub(crate) mod probe;
 pub(crate) mod recode;

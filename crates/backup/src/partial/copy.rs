@@ -17,6 +17,7 @@ use cairn_types::object::{Content, Extent, ObjectVersion};
 use cairn_types::replication::{Replica, ReplicationState, RestoredAs, VersionOrigin};
 use tokio::sync::Semaphore;
 
+use self::parts::MultipartCopy;
 pub(super) use self::repair::Condition;
 use super::destination::Destination;
 use super::failure::Failure;
@@ -128,12 +129,18 @@ impl<'a> Copier<'a> {
             bucket: Arc::clone(self.bucket()?),
             key: placement.key.clone(),
         };
-        match (&original.version.content, original.bodies.as_slice()) {
-            (Content::Inline(_) | Content::Extents(_) | Content::Archived, [whole]) => {
-                self.write_whole(&original, whole, &target, placement).await
-            }
-            _ => self.write_parts(original, &target, placement).await,
+        if let (Content::Inline(_) | Content::Extents(_) | Content::Archived, [whole]) =
+            (&original.version.content, original.bodies.as_slice())
+        {
+            return self.write_whole(&original, whole, &target, placement).await;
         }
+        let copy = MultipartCopy {
+            copier: self,
+            original,
+            target: &target,
+            placement,
+        };
+        self.destination.engine.write_in_parts(&target, copy).await
     }
 
     pub(super) async fn write_marker(
@@ -144,8 +151,9 @@ impl<'a> Copier<'a> {
     ) -> Result<(), Failure> {
         let owner = self.destination.owner(entry.owner.as_ref());
         let objects = self.destination.engine.objects();
-        let writing = objects.restore_marker(self.bucket()?, key, identity, owner.as_ref());
-        writing.await?;
+        objects
+            .restore_marker(self.bucket()?, key, identity, owner.as_ref())
+            .await?;
         Ok(())
     }
 
@@ -161,8 +169,9 @@ impl<'a> Copier<'a> {
         let was_kept = original.version.settings.origin().kept_etag().is_some();
         let metadata = original.stored_metadata(placement, was_kept || staged.etag() != body.etag);
         let engine = &self.destination.engine;
-        let committing = engine.commit(target, &mut staged, &metadata, &placement.condition);
-        committing.await?;
+        engine
+            .commit(target, &mut staged, &metadata, &placement.condition)
+            .await?;
         Ok(())
     }
 

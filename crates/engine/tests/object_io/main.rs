@@ -12,6 +12,7 @@ mod compute_node;
 mod copies;
 mod disks;
 mod encryption;
+mod foreign_versions;
 mod gets;
 mod machines;
 mod memory;

@@ -1,29 +1,22 @@
-//! Copies a version in the parts that it has at the source. An interrupted copy keeps its finished parts.
-
-use std::collections::BTreeMap;
-use std::ops::Range;
+//! Copies a version in the parts that it has at the source, with the engine's resumable writer.
 
 use cairn_client::MutateError;
 use cairn_client::uploads::Completion;
-use cairn_engine::{StageOptions, Target};
+use cairn_engine::{EarlierUpload, FilledUpload, ForeignVersion, StageOptions, StagedBody, Target};
 use cairn_s3_client::{PARTS_MAX, PartLayout, PartRange, Version};
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::etag::ETag;
 use cairn_types::import::{ImportMutation, Proof};
-use cairn_types::namespace::data::{
-    CompletedPart, ListUploads, ListedPart, UploadInfo, UploadKey, WriteCondition,
-};
+use cairn_types::namespace::data::{UploadInfo, WriteCondition};
 use cairn_types::namespace::{IMPORT_PROOF_VERSION, Refusal};
-use cairn_types::object::NewUpload;
-use cairn_types::replication::Replica;
-use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use cairn_types::object::{NewUpload, PartSpan};
+use cairn_types::replication::{Replica, VersionOrigin};
 use http::Method;
 
 use super::imported_state;
 use crate::attributes::{Attributes, content_len, read_document, text};
 use crate::error::is_temporary;
-use crate::page::PAGE_LEN;
 use crate::proof::{allow_mismatch, is_etag_of};
 use crate::source::Source;
 use crate::version::SourceVersion;
@@ -31,26 +24,20 @@ use crate::{ImportError, Link, Skip};
 
 /// Number of unused part numbers after which the source is taken not to serve single parts.
 const GAPS_MAX: usize = 100;
-/// Number of parts of one object that are copied at once on a small machine.
-const PARALLEL_PARTS: usize = 4;
 /// Default lengths of parts in common clients, in MiB, starting with that of AWS's command line.
 const USUAL_PART_MIBS: [u64; 10] = [8, 5, 16, 15, 10, 32, 50, 64, 100, 128];
 
-/// Open upload for one version.
-struct Upload {
-    key: UploadKey,
-    options: StageOptions,
-    /// Parts that an earlier attempt has stored.
-    stored: BTreeMap<u16, ListedPart>,
-}
-
-/// Copy of one version into its upload.
+/// Copy of one version in parts.
 struct Transfer<'a> {
+    link: &'a Link,
     target: &'a Target,
     version: &'a Version,
-    attributes: &'a Attributes,
-    upload: &'a Upload,
+    attributes: Attributes,
+    parts: Vec<PartRange>,
     etag_check: ETagCheck,
+    /// Attributes of the upload, unless an earlier one is resumed.
+    new_upload: NewUpload,
+    options: StageOptions,
 }
 
 /// Use of the source's ETag for a version without a checksum.
@@ -62,14 +49,6 @@ enum ETagCheck {
     Tried,
     /// Each part is read again at once, unless it is the only one and yields the ETag.
     Unreliable,
-}
-
-struct CopiedPart {
-    number: u16,
-    range: Range<u64>,
-    /// ETag in this cluster, which differs from the MD5 under SSE-KMS.
-    etag: ETag,
-    md5: [u8; 16],
 }
 
 impl Link {
@@ -97,50 +76,113 @@ impl Link {
             (layout, _) => (layout, ETagCheck::Unreliable),
         };
         let layout = layout.unwrap_or_else(|| PartLayout::even(version.len.unwrap_or_default()));
-        let upload = self.open_upload(target, &attributes, identity).await?;
+        let (mut metadata, options) = self.prepare(&attributes).await?;
+        metadata.settings.replication = Some(imported_state(identity, None));
+        let checksum = attributes.checksum.as_ref();
+        let new_upload = NewUpload {
+            headers: metadata.headers,
+            settings: metadata.settings,
+            checksum: checksum.map(|sent| (sent.checksum.algorithm(), sent.kind)),
+            ..NewUpload::default()
+        };
         let transfer = Transfer {
+            link: self,
             target,
             version,
-            attributes: &attributes,
-            upload: &upload,
+            attributes,
+            parts: layout.into_iter().collect(),
             etag_check,
+            new_upload,
+            options,
         };
-        let result = self.fill(&transfer, layout).await;
-        if matches!(result, Err(ImportError::Refused(_) | ImportError::Changed)) {
-            self.abort(&upload.key).await?;
-        }
-        result
+        self.importer.engine.write_in_parts(target, transfer).await
     }
 
     /// Aborts the uploads that interrupted copies have left behind.
     pub(crate) async fn abort_uploads(&self) -> Result<(), ImportError> {
-        for (key, _) in self.own_uploads(None).await? {
-            self.abort(&key).await?;
-        }
-        Ok(())
+        let engine = &self.importer.engine;
+        engine
+            .abort_foreign_uploads(&self.bucket, VersionOrigin::is_imported)
+            .await
+    }
+}
+
+impl ForeignVersion for Transfer<'_> {
+    type Part = PartRange;
+    type Output = Proof;
+    type Error = ImportError;
+
+    fn parts(&self) -> &[PartRange] {
+        &self.parts
     }
 
-    /// Copies the parts, verifies them, and completes the upload.
-    async fn fill(
-        &self,
-        transfer: &Transfer<'_>,
-        layout: PartLayout,
-    ) -> Result<Proof, ImportError> {
-        let Transfer {
-            version,
-            attributes,
-            upload,
-            ..
-        } = *transfer;
-        let parts: Vec<_> = stream::iter(layout)
-            .map(|part| self.copy_part(transfer, part).boxed())
-            .buffered(cairn_runtime::process::scaled(PARALLEL_PARTS))
-            .try_collect()
+    fn span(part: &PartRange) -> PartSpan {
+        PartSpan {
+            number: part.number,
+            len: part.range.end - part.range.start,
+        }
+    }
+
+    fn new_upload(&self) -> NewUpload {
+        self.new_upload.clone()
+    }
+
+    /// An upload with other attributes stays until the import ends, because another process may be about to complete it.
+    fn is_earlier_attempt(&self, upload: &UploadInfo) -> bool {
+        let wanted = &self.new_upload;
+        is_same_import(upload.settings.origin(), wanted.settings.origin())
+            && upload.checksum == wanted.checksum
+            && upload.settings.tags == wanted.settings.tags
+            && upload.settings.lock == wanted.settings.lock
+    }
+
+    async fn resume(&mut self, earlier: &EarlierUpload) -> Result<bool, ImportError> {
+        self.options.encryption = None;
+        if let Some(sealed) = earlier.info.headers.encryption.as_deref() {
+            let data_key = self.link.importer.keys.open(sealed, None).await;
+            let data_key = data_key.map_err(|error| ImportError::unavailable(&error))?;
+            self.options.encryption = Some((data_key, sealed.clone()));
+        }
+        Ok(true)
+    }
+
+    /// With SSE-KMS, the ETags of stored parts are of no use for the verification.
+    fn reuse(&self, _: &PartRange, _: &ETag) -> bool {
+        let encryption = self.options.encryption.as_ref();
+        !encryption.is_some_and(|(_, sealed)| matches!(sealed.mode, EncryptionMode::Kms(_)))
+    }
+
+    /// Reads the part twice if nothing else will verify it.
+    async fn stage(&self, part: &PartRange) -> Result<StagedBody, ImportError> {
+        let Self { link, version, .. } = *self;
+        let PartSpan { number, len } = Self::span(part);
+        let _place = link.place_for(len).await;
+        let body = link.source.read(version, part.range.clone()).await?;
+        let options = StageOptions {
+            part: number,
+            ..self.options.clone()
+        };
+        let (mut staged, checksum) = link
+            .stage(self.target, (body, len), &self.attributes, &options)
             .await?;
-        let etag = version.stored_etag();
-        let digests: Vec<_> = parts.iter().map(|part| part.md5).collect();
-        let proof = if let Some(sent) = &attributes.checksum {
-            let other = attributes
+        if self.attributes.checksum.is_some() {
+            let kind = ChecksumKind::FullObject;
+            staged.set_checksums(Some(ObjectChecksum { checksum, kind }), None);
+        } else if self.etag_check == ETagCheck::Unreliable
+            && !is_etag_of(&version.stored_etag(), &[staged.md5()])
+        {
+            link.source
+                .confirm(version, part.range.clone(), &checksum)
+                .await?;
+        }
+        Ok(staged)
+    }
+
+    async fn complete(&self, upload: FilledUpload) -> Result<Proof, ImportError> {
+        let skips = &self.link.source.skips;
+        let proof = if let Some(sent) = &self.attributes.checksum {
+            let other = self
+                .attributes
                 .is_kind_guessed
                 .then_some(ChecksumKind::FullObject);
             for kind in [sent.kind].into_iter().chain(other) {
@@ -149,99 +191,54 @@ impl Link {
                     ..sent.clone()
                 };
                 if self
-                    .complete(upload, &parts, Proof::Checksum, Some(checksum))
+                    .commit(&upload, Proof::Checksum, Some(checksum))
                     .await?
                 {
                     return Ok(Proof::Checksum);
                 }
             }
-            allow_mismatch(Skip::Checksum, &self.source.skips)?;
+            allow_mismatch(Skip::Checksum, skips)?;
             Proof::SecondReadAfterMismatch
-        } else if is_etag_of(&etag, &digests) {
+        } else if is_etag_of(&self.version.stored_etag(), &upload.md5s) {
             Proof::PartETags
-        } else if transfer.etag_check == ETagCheck::Required {
-            allow_mismatch(Skip::Etag, &self.source.skips)?;
+        } else if self.etag_check == ETagCheck::Required {
+            allow_mismatch(Skip::Etag, skips)?;
             Proof::SecondReadAfterMismatch
         } else {
             Proof::SecondRead
         };
-        let is_wrong_guess = proof == Proof::SecondRead && transfer.etag_check == ETagCheck::Tried;
+        let is_wrong_guess = proof == Proof::SecondRead && self.etag_check == ETagCheck::Tried;
         if is_wrong_guess || proof == Proof::SecondReadAfterMismatch {
-            for part in &parts {
-                let md5 =
-                    Checksum::new(ChecksumAlgorithm::Md5, &part.md5).expect("an MD5 has 16 bytes");
-                self.source
-                    .confirm(version, part.range.clone(), &md5)
-                    .await?;
+            for (part, md5) in self.parts.iter().zip(&upload.md5s) {
+                self.confirm(part, *md5).await?;
             }
         }
-        self.complete(upload, &parts, proof, None).await?;
+        self.commit(&upload, proof, None).await?;
         Ok(proof)
     }
 
-    /// Copies one part, unless an earlier attempt has. Reads it twice if nothing else will verify it.
-    async fn copy_part(
-        &self,
-        transfer: &Transfer<'_>,
-        PartRange { number, range }: PartRange,
-    ) -> Result<CopiedPart, ImportError> {
-        let Transfer {
-            target,
-            version,
-            attributes,
-            upload,
-            etag_check,
-        } = *transfer;
-        let len = range.end - range.start;
-        if let Some(part) = upload.stored.get(&number).filter(|part| part.len == len) {
-            return Ok(CopiedPart {
-                number,
-                range,
-                etag: part.etag.clone(),
-                md5: part.etag.md5(),
-            });
-        }
-        let _place = self.place_for(len).await;
-        let body = self.source.read(version, range.clone()).await?;
-        let options = StageOptions {
-            part: number,
-            ..upload.options.clone()
-        };
-        let (mut staged, checksum) = self
-            .stage(target, (body, len), attributes, &options)
-            .await?;
-        if attributes.checksum.is_some() {
-            let kind = ChecksumKind::FullObject;
-            staged.set_checksums(Some(ObjectChecksum { checksum, kind }), None);
-        } else if etag_check == ETagCheck::Unreliable
-            && !is_etag_of(&version.stored_etag(), &[staged.md5()])
-        {
-            self.source
-                .confirm(version, range.clone(), &checksum)
-                .await?;
-        }
-        let part = self
-            .importer
-            .engine
-            .commit_part(&self.bucket, &upload.key, number, &mut staged)
-            .await?;
-        Ok(CopiedPart {
-            number,
-            range,
-            etag: part.value.etag,
-            md5: staged.md5(),
-        })
+    fn is_final(error: &ImportError) -> bool {
+        matches!(error, ImportError::Refused(_) | ImportError::Changed)
+    }
+}
+
+impl Transfer<'_> {
+    /// Reads a part from the source again, and checks that it has this MD5.
+    async fn confirm(&self, part: &PartRange, md5: [u8; 16]) -> Result<(), ImportError> {
+        let md5 = Checksum::new(ChecksumAlgorithm::Md5, &md5).expect("an MD5 has 16 bytes");
+        let source = &self.link.source;
+        source.confirm(self.version, part.range.clone(), &md5).await
     }
 
     /// Completes an upload with its proof. Returns `false`, and leaves it open, if the parts do not yield `checksum`.
-    async fn complete(
+    async fn commit(
         &self,
-        upload: &Upload,
-        parts: &[CopiedPart],
+        upload: &FilledUpload,
         proof: Proof,
         checksum: Option<ObjectChecksum>,
     ) -> Result<bool, ImportError> {
-        let engine = &self.importer.engine;
+        let engine = &self.link.importer.engine;
+        let bucket = &self.link.bucket;
         if engine.buckets().meta().apply_version().await? >= IMPORT_PROOF_VERSION {
             let step = ImportMutation::Prove {
                 key: upload.key.key.clone(),
@@ -249,181 +246,24 @@ impl Link {
                 proof,
                 checksum_kind: checksum.as_ref().map(|sent| sent.kind),
             };
-            Box::pin(self.objects().import(&self.bucket, &step)).await?;
+            Box::pin(self.link.objects().import(bucket, &step)).await?;
         }
-        let listed = |part: &CopiedPart| CompletedPart {
-            number: part.number,
-            etag: part.etag.clone(),
-            checksum: None,
-        };
         let completion = Completion {
-            parts: parts.iter().map(listed).collect(),
+            parts: upload.parts.clone(),
             condition: WriteCondition::Always,
             checksum: checksum.map(|sent| sent.checksum),
-            declared_len: parts.last().map(|last| last.range.end),
+            declared_len: self.parts.last().map(|last| last.range.end),
             slices: Vec::new(),
             announced_id: None,
         };
         match engine
             .uploads()
-            .complete(&self.bucket, &upload.key, completion)
+            .complete(bucket, &upload.key, completion)
             .await
         {
             Ok(_) => Ok(true),
             Err(MutateError::Refused(Refusal::ChecksumMismatch)) => Ok(false),
             Err(error) => Err(error.into()),
-        }
-    }
-
-    /// Finds the upload of an earlier attempt, or creates one.
-    async fn open_upload(
-        &self,
-        target: &Target,
-        attributes: &Attributes,
-        identity: Replica,
-    ) -> Result<Upload, ImportError> {
-        let uploads = self.importer.engine.uploads();
-        let comparable = |one: &Replica| {
-            (
-                one.version.order(),
-                one.version.foreign(),
-                one.last_modified,
-                one.etag.clone(),
-            )
-        };
-        let wanted = comparable(&identity);
-        let checksum = attributes
-            .checksum
-            .as_ref()
-            .map(|sent| (sent.checksum.algorithm(), sent.kind));
-        let is_same = |info: &UploadInfo| {
-            imported(info).is_some_and(|one| comparable(one) == wanted)
-                && info.checksum == checksum
-                && info.settings.tags == attributes.settings.tags
-                && info.settings.lock == attributes.settings.lock
-        };
-        let (mut metadata, options) = self.prepare(attributes).await?;
-        metadata.settings.replication = Some(imported_state(identity.clone(), None));
-        let earlier = self.own_uploads(Some(target.key.as_str())).await?;
-        let Some((key, info)) = earlier.into_iter().find(|(_, info)| is_same(info)) else {
-            let new = NewUpload {
-                headers: metadata.headers,
-                settings: metadata.settings,
-                checksum,
-                ..NewUpload::default()
-            };
-            let upload = uploads
-                .create(&self.bucket, &target.key, &new)
-                .await?
-                .value
-                .upload;
-            let key = UploadKey {
-                bucket: self.bucket.bucket,
-                key: target.key.clone(),
-                upload,
-            };
-            return Ok(Upload {
-                key,
-                options,
-                stored: BTreeMap::new(),
-            });
-        };
-        self.resume(key, info, options).await
-    }
-
-    async fn resume(
-        &self,
-        key: UploadKey,
-        info: UploadInfo,
-        mut options: StageOptions,
-    ) -> Result<Upload, ImportError> {
-        let uploads = self.importer.engine.uploads();
-        let mut stored = BTreeMap::new();
-        options.encryption = None;
-        let mut has_more = true;
-        if let Some(sealed) = info.headers.encryption {
-            // With SSE-KMS, the ETags of stored parts are of no use for the verification.
-            has_more = !matches!(sealed.mode, EncryptionMode::Kms(_));
-            let data_key = self
-                .importer
-                .keys
-                .open(&sealed, None)
-                .await
-                .map_err(|error| ImportError::unavailable(&error))?;
-            options.encryption = Some((data_key, *sealed));
-        }
-        while has_more {
-            let after = stored.keys().next_back().copied().unwrap_or(0);
-            let page = uploads
-                .parts(&self.bucket, &key, after, PAGE_LEN)
-                .await?
-                .value;
-            stored.extend(page.parts.into_iter().map(|part| (part.number, part)));
-            has_more = page.truncated;
-        }
-        Ok(Upload {
-            key,
-            options,
-            stored,
-        })
-    }
-
-    /// Returns the import's open uploads for one key, or for all.
-    async fn own_uploads(
-        &self,
-        key: Option<&str>,
-    ) -> Result<Vec<(UploadKey, UploadInfo)>, ImportError> {
-        let uploads = self.importer.engine.uploads();
-        let bucket = self.bucket.bucket;
-        let mut found = Vec::new();
-        let mut query = ListUploads {
-            bucket,
-            prefix: key.unwrap_or_default().to_owned(),
-            delimiter: String::new(),
-            after_key: String::new(),
-            after_upload: None,
-            limit: PAGE_LEN,
-            hides_imports: false,
-        };
-        loop {
-            let page = uploads.list(&self.bucket, &query).await?.value;
-            for listed in page.uploads {
-                if key.is_some_and(|key| key != listed.key.as_str()) {
-                    return Ok(found);
-                }
-                let key = UploadKey {
-                    bucket,
-                    key: listed.key,
-                    upload: listed.upload,
-                };
-                match uploads
-                    .info(&self.bucket, &key)
-                    .await
-                    .map_err(ImportError::from)
-                {
-                    Ok(info) if imported(&info.value).is_some() => found.push((key, info.value)),
-                    Ok(_) | Err(ImportError::Changed) => {}
-                    Err(error) => return Err(error),
-                }
-            }
-            let Some(next) = page.next else {
-                return Ok(found);
-            };
-            (query.after_key, query.after_upload) = next;
-        }
-    }
-
-    async fn abort(&self, upload: &UploadKey) -> Result<(), ImportError> {
-        match self
-            .importer
-            .engine
-            .uploads()
-            .abort(&self.bucket, upload)
-            .await
-            .map_err(ImportError::from)
-        {
-            Ok(_) | Err(ImportError::Changed) => Ok(()),
-            Err(error) => Err(error),
         }
     }
 }
@@ -498,9 +338,21 @@ fn usual_layout(version: &Version) -> Option<PartLayout> {
     layout_of(version, parts).filter(|_| count <= PARTS_MAX)
 }
 
-fn imported(info: &UploadInfo) -> Option<&Replica> {
-    let origin = info.settings.origin();
-    origin.identity().filter(|_| origin.is_imported())
+/// Whether two origins are imports of the same version. The random bits of its id differ from attempt to attempt.
+fn is_same_import(left: &VersionOrigin, right: &VersionOrigin) -> bool {
+    let (
+        VersionOrigin::Imported { identity: left, .. },
+        VersionOrigin::Imported {
+            identity: right, ..
+        },
+    ) = (left, right)
+    else {
+        return false;
+    };
+    left.version.order() == right.version.order()
+        && left.version.foreign() == right.version.foreign()
+        && left.last_modified == right.last_modified
+        && left.etag == right.etag
 }
 
 #[cfg(test)]
