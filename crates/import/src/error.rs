@@ -118,7 +118,11 @@ impl From<Refusal> for ImportError {
             | Refusal::NoSuchVersion
             | Refusal::NoSuchUpload
             | Refusal::DeleteMarker { .. } => Self::Changed,
-            Refusal::MetadataDiskFull | Refusal::SettingsChanged => Self::unavailable(&refusal),
+            Refusal::MetadataDiskFull
+            | Refusal::SettingsChanged
+            | Refusal::BlobCondemned { .. }
+            | Refusal::RequestTooOld { .. }
+            | Refusal::RequestTooNew { .. } => Self::unavailable(&refusal),
             _ => Self::Refused(refusal.to_string()),
         }
     }
@@ -157,8 +161,25 @@ impl From<StageError<io::Error>> for ImportError {
 #[cfg(test)]
 mod tests {
     use cairn_s3_client::Response;
+    use cairn_types::id::BlobId;
+    use cairn_types::time::Timestamp;
 
     use super::*;
+
+    #[test]
+    fn refusal_of_a_late_commit_is_temporary() {
+        let clock = Timestamp::default();
+        for refusal in [
+            Refusal::BlobCondemned {
+                blob: BlobId::from_bits(1),
+            },
+            Refusal::RequestTooOld { clock },
+            Refusal::RequestTooNew { clock },
+        ] {
+            let error = ImportError::from(refusal);
+            assert!(matches!(error, ImportError::Unavailable(_)), "{error:?}");
+        }
+    }
 
     #[test]
     fn rejections_of_aws_name_their_remedy() {
