@@ -375,4 +375,31 @@ def sse_c(_options: object) -> None:
         assert list(cairn.s3.history("data")) == ["good"]
 
 
-SCENARIOS.append(sse_c)
+def changing_parts(_options: object) -> None:
+    """a source without checksums stops revealing the parts of an object whose copy is half done"""
+    # Without the source's parts, the copy has parts of 64 and 5 MiB: part 2 keeps its length at another offset.
+    parts = {1: os.urandom(5 * MIB), 2: os.urandom(5 * MIB), 3: os.urandom(59 * MIB)}
+    reveals_parts = True
+
+    def fault(exchange: Exchange) -> None:
+        if exchange.path != "data/parts":
+            return
+        exchange.headers = {name: value for name, value in exchange.headers.items() if "checksum" not in name}
+        exchange.headers["x-amz-server-side-encryption"] = "aws:kms"
+        if reveals_parts and exchange.request_headers.get("range", "").startswith(f"bytes={10 * MIB}-"):
+            exchange.fail(503, "SlowDown")
+        elif not reveals_parts and exchange.query.keys() & {"attributes", "partNumber"}:
+            exchange.fail(501, "NotImplemented")
+
+    with Cairn("source") as source, in_front_of(source.s3) as proxy, Cairn() as cairn:
+        source.s3.ok("PUT", "data")
+        source.s3.put_parts("data/parts", parts)
+        proxy.fault = fault
+        cairn.run("start", proxy.s3)
+        await_status(cairn, lambda job: "SlowDown" in str(job))
+        reveals_parts = False
+        cairn.finish()
+        assert cairn.s3.ok("GET", "data/parts").body == b"".join(parts.values()), "the copy has other bytes"
+
+
+SCENARIOS += [sse_c, changing_parts]

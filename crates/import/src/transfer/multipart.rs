@@ -1,5 +1,7 @@
 //! Copies a version in the parts that it has at the source, with the engine's resumable writer.
 
+use std::collections::BTreeMap;
+
 use cairn_client::MutateError;
 use cairn_client::uploads::Completion;
 use cairn_engine::{EarlierUpload, FilledUpload, ForeignVersion, StageOptions, StagedBody, Target};
@@ -8,7 +10,7 @@ use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChe
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::etag::ETag;
 use cairn_types::import::{ImportMutation, Proof};
-use cairn_types::namespace::data::{UploadInfo, WriteCondition};
+use cairn_types::namespace::data::{ListedPart, UploadInfo, WriteCondition};
 use cairn_types::namespace::{IMPORT_PROOF_VERSION, Refusal};
 use cairn_types::object::{NewUpload, PartSpan};
 use cairn_types::replication::{Replica, VersionOrigin};
@@ -143,13 +145,22 @@ impl ForeignVersion for Transfer<'_> {
             let data_key = data_key.map_err(|error| ImportError::unavailable(&error))?;
             self.options.encryption = Some((data_key, sealed.clone()));
         }
+        let is_verified_later =
+            self.attributes.checksum.is_some() || self.etag_check != ETagCheck::Unreliable;
+        if is_verified_later || self.has_masked_etags() {
+            return Ok(true);
+        }
+        for (part, md5) in unplaced_parts(&self.parts, &earlier.parts) {
+            match self.confirm(part, md5).await {
+                Err(error) if Self::is_final(&error) => return Ok(false),
+                confirmed => confirmed?,
+            }
+        }
         Ok(true)
     }
 
-    /// With SSE-KMS, the ETags of stored parts are of no use for the verification.
     fn reuse(&self, _: &PartRange, _: &ETag) -> bool {
-        let encryption = self.options.encryption.as_ref();
-        !encryption.is_some_and(|(_, sealed)| matches!(sealed.mode, EncryptionMode::Kms(_)))
+        !self.has_masked_etags()
     }
 
     /// Reads the part twice if nothing else will verify it.
@@ -223,6 +234,12 @@ impl ForeignVersion for Transfer<'_> {
 }
 
 impl Transfer<'_> {
+    /// Whether the copy has SSE-KMS, under which the ETags of stored parts are of no use for the verification.
+    fn has_masked_etags(&self) -> bool {
+        let encryption = self.options.encryption.as_ref();
+        encryption.is_some_and(|(_, sealed)| matches!(sealed.mode, EncryptionMode::Kms(_)))
+    }
+
     /// Reads a part from the source again, and checks that it has this MD5.
     async fn confirm(&self, part: &PartRange, md5: [u8; 16]) -> Result<(), ImportError> {
         let md5 = Checksum::new(ChecksumAlgorithm::Md5, &md5).expect("an MD5 has 16 bytes");
@@ -338,6 +355,25 @@ fn usual_layout(version: &Version) -> Option<PartLayout> {
     layout_of(version, parts).filter(|_| count <= PARTS_MAX)
 }
 
+/// Returns the parts that are stored with the right length but at an unknown offset, with their stored MD5s.
+///
+/// An earlier attempt may have divided the version differently, if the source revealed its parts only to one of the
+/// attempts. So the offset of a stored part is known only if all parts before it are stored with their lengths too.
+fn unplaced_parts<'a>(
+    parts: &'a [PartRange],
+    stored: &BTreeMap<u16, ListedPart>,
+) -> Vec<(&'a PartRange, [u8; 16])> {
+    let stored_md5 = |part: &PartRange| {
+        let stored = stored.get(&part.number)?;
+        (stored.len == Transfer::span(part).len).then(|| stored.etag.md5())
+    };
+    parts
+        .iter()
+        .skip_while(|part| stored_md5(part).is_some())
+        .filter_map(|part| Some((part, stored_md5(part)?)))
+        .collect()
+}
+
 /// Whether two origins are imports of the same version. The random bits of its id differ from attempt to attempt.
 fn is_same_import(left: &VersionOrigin, right: &VersionOrigin) -> bool {
     let (
@@ -357,7 +393,36 @@ fn is_same_import(left: &VersionOrigin, right: &VersionOrigin) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{Version, usual_layout};
+    use cairn_types::time::Timestamp;
+
+    use super::{ETag, ListedPart, PartLayout, Version, unplaced_parts, usual_layout};
+
+    #[test]
+    fn stored_part_is_placed_only_by_all_parts_before_it() {
+        let lengths = [(1, 64 << 20), (2, 8 << 20), (3, 8 << 20)];
+        let layout = PartLayout::of_lengths(lengths, 3, 80 << 20).unwrap();
+        let parts: Vec<_> = layout.into_iter().collect();
+        for (stored_mibs, expected) in [
+            (vec![(1, 64), (2, 8), (3, 8)], vec![]),
+            (vec![(1, 64), (3, 8)], vec![3]),
+            (vec![(2, 8)], vec![2]),
+            (vec![(1, 8), (2, 8), (3, 8), (4, 8)], vec![2, 3]),
+            (vec![(1, 5), (2, 5)], vec![]),
+        ] {
+            let stored = stored_mibs.iter().map(|&(number, mib)| ListedPart {
+                number,
+                len: mib << 20,
+                etag: ETag::from_md5([0; 16]),
+                checksum: None,
+                last_modified: Timestamp::default(),
+                slice_start: None,
+            });
+            let stored = stored.map(|part| (part.number, part)).collect();
+            let unplaced = unplaced_parts(&parts, &stored);
+            let numbers: Vec<_> = unplaced.iter().map(|(part, _)| part.number).collect();
+            assert_eq!(numbers, expected, "{stored_mibs:?}");
+        }
+    }
 
     #[test]
     fn guessed_parts_fit_the_length_and_the_etag() {
