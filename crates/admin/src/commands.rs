@@ -24,9 +24,8 @@ pub mod links;
 pub mod log_level;
 pub mod move_group;
 pub mod orphan_collector;
-pub mod partial_restore;
+pub(crate) mod partial_restore;
 pub mod placement;
-pub mod provision;
 pub mod quotas;
 pub mod rebalance;
 pub mod removal;
@@ -45,23 +44,20 @@ pub mod website;
 
 use std::sync::Arc;
 
+use cairn_access_admin::AccessAdmin;
+use cairn_admin_api::{ChangeError, NEEDS_GATEWAY};
 use cairn_keys::Keys;
+use cairn_master_key::MasterKeys;
 use cairn_replication::Replication;
 use cairn_request_log::Recorder;
+use cairn_status::monitor::Monitor;
 use cairn_targets::Targets;
 
-use crate::buckets::BucketAdmin;
-use crate::grants::Grants;
 use crate::manage::ClusterManager;
-use crate::master_key::MasterKeys;
-use crate::model::error::{ChangeError, NEEDS_GATEWAY};
-use crate::monitor::Monitor;
-use crate::users::Users;
 
 use explain::Explainer;
 pub use gather::MissingProcess;
 use iam::IamHandler;
-use provision::ProvisionHandler;
 
 /// Function that verifies the signature of an admin request. The error text is the response body.
 pub type Authenticate =
@@ -79,16 +75,10 @@ pub struct Admin {
     pub monitor: Monitor,
     /// Changes nodes and leaders.
     pub manager: ClusterManager,
-    /// Manages users and access keys.
-    pub users: Users,
-    /// Edits and lists grants.
-    pub grants: Grants,
+    /// Manages users, grants and buckets.
+    pub access: AccessAdmin,
     /// Decides requests as a gateway does.
     pub explainer: Explainer,
-    /// Checks and applies the declarations of provisioning files.
-    pub provision_handler: ProvisionHandler,
-    /// Manages buckets and their quotas.
-    pub buckets: BucketAdmin,
     /// Manages the cluster keys, and reseals data keys.
     pub keys: Keys,
     /// Master keys of this process, if it has any.

@@ -3,20 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cairn_access_admin::quotas;
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::status::ConsumerStatus;
 use cairn_client::{Buckets, Changes, QueryError, Quotas, RepeatedQueries, TopologyCache};
 use cairn_identity::Topic;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Tasks, polling};
+use cairn_status::inspect::feeds;
 use cairn_types::account::CanonicalId;
 use cairn_types::id::GroupId;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::feed::ConsumerPage;
 use cairn_types::settings::Quota;
 
-use crate::commands::{quotas, replication};
-use crate::inspect::feeds;
-use crate::model::error::ChangeError;
-use crate::model::status::ConsumerStatus;
+use crate::commands::replication;
 
 /// Maximum number of buckets that get metrics. If there are more, the first ones in name order are used.
 const BUCKETS_MAX: u32 = 1_000;

@@ -16,6 +16,9 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use cairn_admin_api::bodies::{ErrorResponse, json_of};
+use cairn_admin_api::peer::gzip;
+use cairn_admin_api::status::{NotReadyReason, Readiness};
 use cairn_runtime::{Metrics, Tasks};
 use cairn_types::console_paths::{CONTROLS_PREFIX, HEALTH_ALIASES};
 use cairn_types::mode::Mode;
@@ -25,13 +28,11 @@ use hyper::body::Incoming;
 use tokio::sync::Semaphore;
 
 use crate::commands::{Admin, Authenticate, activity, log_level};
-use crate::model::status::{NotReadyReason, Readiness};
-use crate::peer::gzip;
 
 use api::{Reach, Route};
 pub use controls::{ControlHandler, FAULTS_PATH, RESET_PATH};
 pub use local::LocalCall;
-pub use messages::{ErrorResponse, json_of, read, status_of, text};
+pub use messages::text;
 use messages::{admit, compressed_response, read_change, response, with_type};
 pub use metrics_access::MetricsAccess;
 use pages::MountedPages;

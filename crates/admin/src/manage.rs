@@ -10,19 +10,19 @@ pub(crate) mod removal;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_admin_api::status::ServerStatus;
+use cairn_admin_api::{ChangeError, upgrade};
 use cairn_client::topology::Layout;
 use cairn_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCache};
+use cairn_status::inspect::metadata::query::{all_groups, query_meta_nodes};
+use cairn_status::inspect::metadata::report::GroupView;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{
     Control, MAINTENANCE_VERSION, MaintenanceMutation, Refusal, RootMutation,
 };
+use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-
-use crate::inspect::metadata::query::{all_groups, query_meta_nodes};
-use crate::inspect::metadata::report::GroupView;
-use crate::model::error::ChangeError;
-use crate::model::status::ServerStatus;
 
 /// Timeout for a response of the root group.
 const ROOT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -35,6 +35,18 @@ const MEMBERS_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Interval between two queries while waiting for a change.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Result of a change, in the format of `cairn admin … --json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangeResult {
+    /// Name of the node that was added or removed, or that leads the group.
+    pub node: String,
+    /// Number of the group whose leadership was transferred; `None` if a node was added or removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<u16>,
+    /// One line that describes the result for humans.
+    pub done: String,
+}
 
 /// Changes nodes and leaders of a cluster.
 #[derive(Clone)]
@@ -78,21 +90,8 @@ impl ClusterManager {
     }
 
     /// Fails unless this metadata format or a newer one is active.
-    ///
-    /// # Errors
-    /// `Refused` during an upgrade, or `Unavailable`.
-    pub async fn require_format(&self, format: u32) -> Result<(), ChangeError> {
-        match timeout(ROOT_TIMEOUT, self.meta.apply_version()).await {
-            Ok(Ok(active)) if active >= format => Ok(()),
-            Ok(Ok(_)) => Err(ChangeError::Refused(format!(
-                "this command needs metadata format {format}, which becomes active when all processes run this release: \
-                 finish the upgrade, and see `cairn admin status`"
-            ))),
-            Ok(Err(error)) => Err(error.into()),
-            Err(_) => Err(ChangeError::Unavailable(
-                "the root group has no reachable leader".to_owned(),
-            )),
-        }
+    pub(crate) async fn require_format(&self, format: u32) -> Result<(), ChangeError> {
+        upgrade::require_format(&self.meta, format).await
     }
 
     /// Applies a change of disk states, moves or controls. Fails if the metadata format is too old for it.

@@ -4,7 +4,7 @@
 //! decides when to send and when to retry. No text of this crate contains a password, a token or
 //! the path of a URL.
 //!
-//! The caller is `cairn_admin::alerts`.
+//! The caller is `cairn_status::alerts`.
 //!
 //! # Modules
 //!

@@ -3,8 +3,8 @@
 mod points;
 
 use bytes::Bytes;
-use cairn_admin::ChangeError;
-use cairn_admin::backup::BackupCall;
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::backup::BackupCall;
 use serde::Serialize;
 
 use crate::schedule::Schedule;

@@ -1,6 +1,6 @@
 //! Lists what a point contains, and restores one bucket, folder or file of it into the running store.
 //!
-//! The client drives a restore in steps: see `cairn_admin::partial_restore`. The first step makes the `plan`, the second
+//! The client drives a restore in steps: see `cairn_admin_api::partial_restore`. The first step makes the `plan`, the second
 //! one may create a bucket (`new_bucket`), and each further one is a `pass` over some keys. For each key, `key` compares
 //! the point (`saved`) with the running store (`destination`), and `copy` writes what is missing, different or lost.
 //! Nothing is recorded, because a repeated comparison finds the finished keys identical.
@@ -22,8 +22,8 @@ mod sealing;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use cairn_admin::ChangeError;
-use cairn_admin::partial_restore::{ListRequest, Listing, Step, StepRequest};
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::partial_restore::{ListRequest, Listing, Step, StepRequest};
 use cairn_census::Surveyor;
 use cairn_client::settings::BucketWithSettings;
 use cairn_client::{Blobs, QueryError, TopologyCache};

@@ -22,8 +22,8 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_admin::ChangeError;
-use cairn_admin::status::FullBackup;
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::status::FullBackup;
 use cairn_client::ShardClient;
 use cairn_crypto::KeyRing;
 use cairn_identity::IdentityService;

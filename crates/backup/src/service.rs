@@ -3,9 +3,9 @@
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
-use cairn_admin::ChangeError;
-use cairn_admin::backup::NO_DESTINATION;
-use cairn_admin::status::BackupView;
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::backup::NO_DESTINATION;
+use cairn_admin_api::status::BackupView;
 use cairn_client::meta::HostedKind;
 use cairn_meta::{HostedService, Meta};
 use futures::future::BoxFuture;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_admin::status::FullBackup;
+use cairn_admin_api::status::FullBackup;
 use cairn_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_crypto::KeyRing;
 use cairn_engine::{

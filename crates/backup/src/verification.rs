@@ -5,7 +5,7 @@ mod checks;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_admin::status::BackupActivity;
+use cairn_admin_api::status::BackupActivity;
 use cairn_meta::{BackupError, RestoreTarget};
 use cairn_runtime::millis;
 

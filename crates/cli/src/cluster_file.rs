@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::{Context, Result, anyhow};
-use cairn_admin::peer::{AdminClient, Console, Signer};
+use cairn_admin_api::peer::{AdminClient, Console, Signer};
 use cairn_policy::SecretKey;
 use serde::Deserialize;
 

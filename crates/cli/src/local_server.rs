@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use anyhow::Result;
-use cairn_admin::peer::Signer;
+use cairn_admin_api::peer::Signer;
 use cairn_config::{Aliases, Config, Environment, RootCredentials, RootKeys};
 use cairn_policy::SecretKey;
 use x509_parser::extensions::GeneralName;

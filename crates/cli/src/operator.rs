@@ -51,11 +51,11 @@ use std::process::ExitCode;
 use std::str::FromStr;
 
 use anyhow::{Context, Result, bail};
-use cairn_admin::ChangeResult;
 use cairn_admin::listener::api::{self, LeaderTransfer, NodeReference};
-use cairn_admin::peer::{AdminClient, CommandError, check_healthy, check_ready};
-use cairn_admin::printable;
-use cairn_admin::status::ClusterStatus;
+use cairn_admin::manage::ChangeResult;
+use cairn_admin_api::peer::{AdminClient, CommandError, check_healthy, check_ready};
+use cairn_admin_api::printable;
+use cairn_admin_api::status::ClusterStatus;
 use cairn_policy::policy::{Attachment, mistakes_in};
 use serde::Serialize;
 use serde_json::Value;

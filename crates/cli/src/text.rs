@@ -4,7 +4,7 @@ use std::fmt;
 use std::io::{self, Write};
 
 use anyhow::{Context, Result};
-use cairn_admin::printable;
+use cairn_admin_api::printable;
 
 /// Result of the admin API with a text for terminals.
 pub(crate) trait Text {

@@ -12,7 +12,7 @@ mod removal;
 pub(crate) mod website;
 
 use askama::Template;
-use cairn_admin::grants::{Access, Grant};
+use cairn_access_admin::grants::{Access, Grant};
 use cairn_types::name::BucketName;
 
 use crate::layout::{BucketTab, Layout};

@@ -1,7 +1,7 @@
 //! Charts of values over time, as SVG that needs no script. Each chart also offers its values as a table.
 
 use askama::Template;
-use cairn_admin::usage::Trend;
+use cairn_status::monitor::trend::Trend;
 use cairn_types::time::Timestamp;
 
 use crate::{format, text};

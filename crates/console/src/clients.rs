@@ -1,7 +1,7 @@
 //! Commands that connect common S3 clients to this server.
 
 use askama::Template;
-use cairn_admin::printable::quote;
+use cairn_admin_api::printable::quote;
 
 use crate::{Context, text};
 

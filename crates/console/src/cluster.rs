@@ -10,8 +10,8 @@ mod placement;
 mod problems;
 mod request;
 
-use cairn_admin::ClusterStatus;
 use cairn_admin::listener::api::STATUS;
+use cairn_admin_api::status::ClusterStatus;
 
 use crate::{Context, PageError, Response, Route, response, routes, text};
 

@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display};
 
-use cairn_admin::printable::quote;
+use cairn_admin_api::printable::quote;
 
 /// Maximum length of a document within a command line, in bytes.
 const DOCUMENT_LEN_MAX: usize = 4_000;

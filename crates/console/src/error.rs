@@ -3,7 +3,7 @@
 use std::fmt::{self, Display};
 use std::time::Duration;
 
-use cairn_admin::ChangeError;
+use cairn_admin_api::ChangeError;
 use cairn_client::QueryError;
 use cairn_gateway::ApiError;
 use cairn_identity::IdentityError;
@@ -195,7 +195,10 @@ impl From<ChangeError> for PageError {
     fn from(error: ChangeError) -> Self {
         match error {
             ChangeError::Unavailable(cause) => Self::unavailable(cause),
-            error => Self::of_admin(cairn_admin::listener::status_of(&error), &error.to_string()),
+            error => Self::of_admin(
+                cairn_admin_api::bodies::status_of(&error),
+                &error.to_string(),
+            ),
         }
     }
 }

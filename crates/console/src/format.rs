@@ -5,8 +5,8 @@
 
 use std::fmt::Display;
 
-use cairn_admin::printable;
-pub(crate) use cairn_admin::printable::name;
+use cairn_admin_api::printable;
+pub(crate) use cairn_admin_api::printable::name;
 use cairn_s3::date::format_iso8601_seconds;
 use cairn_types::time::Timestamp;
 

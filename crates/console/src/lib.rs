@@ -37,7 +37,7 @@
 //! - `rewind` restores a folder to an earlier time.
 //! - `people` manages users, groups, roles, policies and access keys.
 //! - `cluster` shows operators the health, nodes, disks and activity. The findings come from
-//!   `cairn_admin::inspect`.
+//!   `cairn_status::inspect`.
 //! - `backups` shows the backup and its points, and restores a part of one.
 //! - `imports` starts and follows imports from another S3 server.
 //!

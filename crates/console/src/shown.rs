@@ -1,6 +1,6 @@
 //! Makes all that a page shows printable, whichever template has written it.
 
-use cairn_admin::printable;
+use cairn_admin_api::printable;
 
 /// Starts of the attributes that browsers show or read out. All others, such as values and links, are for programs.
 const SHOWN_ATTRIBUTES: [&str; 6] = [

@@ -1,6 +1,6 @@
 //! Values of `ui::time_field`, which are in UTC. The page's script converts from and to the browser's zone.
 
-use cairn_admin::units::Time;
+use cairn_admin_api::units::Time;
 
 use crate::Context;
 

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use cairn_admin::grants::Level;
+use cairn_access_admin::grants::Level;
 use cairn_config::values;
 use cairn_types::name::BucketName;
 use http::Uri;

@@ -9,8 +9,8 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use cairn_admin::buckets::ROOT_NAME;
-use cairn_admin::grants::Level;
+use cairn_access_admin::buckets::ROOT_NAME;
+use cairn_access_admin::grants::Level;
 use cairn_provisioning::managed::{HeldPrincipal, Inventory};
 
 use crate::names::Names;

@@ -4,7 +4,7 @@ pub(crate) mod access;
 pub(crate) mod bucket;
 pub(crate) mod status;
 
-use cairn_admin::grants::Level;
+use cairn_access_admin::grants::Level;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

@@ -5,8 +5,8 @@ use std::mem;
 use std::path::PathBuf;
 
 use anyhow::Context;
-use cairn_admin::peer::{AdminClient, CommandError, Console, Signer};
-use cairn_admin::provision::{INVENTORY_PATH, MANAGE_PATH};
+use cairn_admin_api::peer::{AdminClient, CommandError, Console, Signer};
+use cairn_provisioning::api::{INVENTORY_PATH, MANAGE_PATH};
 use cairn_provisioning::managed::{
     Applied, Change, ChangeRequest, Inventory, InventoryRequest, Outcome,
 };

@@ -27,7 +27,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-use cairn_admin::Medium;
+use cairn_admin_api::Medium;
 use cairn_config::Config;
 use cairn_meta::{LabelError, identify};
 use cairn_storage::memory::Memory;

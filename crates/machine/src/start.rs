@@ -198,7 +198,7 @@ async fn reload_on_hangups(
     while let Some(hangups) = &mut hangups
         && hangups.recv().await.is_some()
     {
-        setup.provisioner.reload(admin).await;
+        setup.provisioner.reload(&admin.access).await;
     }
     Ok(())
 }
@@ -320,7 +320,7 @@ async fn start(
         if let Some(name) = &plan.kms_key {
             create_missing_key(&services.keys, name).await;
         }
-        plan.setup.provisioner.apply(&admin).await?;
+        plan.setup.provisioner.apply(&admin.access).await?;
         // The gateway must accept the keys of provisioned users from its first request on.
         roles
             .start_watching(&services, &admin, &plan.secrets)

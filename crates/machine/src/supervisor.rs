@@ -14,11 +14,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_admin::Monitor;
-use cairn_admin::status::ServerStatus;
+use cairn_admin_api::status::ServerStatus;
 use cairn_client::{MetaClient, TopologyCache};
 use cairn_process::keys::master_key::Secrets;
 use cairn_runtime::polling;
+use cairn_status::monitor::Monitor;
 use cairn_storage::Storage;
 use cairn_types::id::{DiskId, NodeId};
 use tokio::sync::watch;

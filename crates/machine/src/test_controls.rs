@@ -10,8 +10,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use cairn_admin::Admin;
-use cairn_admin::listener::{FAULTS_PATH, RESET_PATH, status_of};
-use cairn_admin::peer::signed_query;
+use cairn_admin::listener::{FAULTS_PATH, RESET_PATH};
+use cairn_admin_api::bodies::status_of;
+use cairn_admin_api::peer::signed_query;
 use cairn_gateway::ControlHandler;
 use cairn_gateway::faults::{Faults, Rule};
 use cairn_policy::SecretKey;
@@ -133,7 +134,7 @@ impl TestControls {
             None => Ok(false),
             Some((0, _)) => Ok(true),
             // As in S3 requests, an additional root key stops working when a stored user has the same key.
-            Some((_, (key, _))) => match self.admin.users.has_key(key).await {
+            Some((_, (key, _))) => match self.admin.access.users.has_key(key).await {
                 Ok(is_taken) => Ok(!is_taken),
                 Err(error) => Err(Failure::new(status_of(&error), error.to_string())),
             },
@@ -155,7 +156,7 @@ impl TestControls {
 
     async fn reset(&self) -> Result<Value, Failure> {
         let guard = self.provisioner.lock().await;
-        let reset = guard.reset(&self.admin).await;
+        let reset = guard.reset(&self.admin.access).await;
         self.faults.replace(self.initial_faults.clone());
         match reset {
             Ok(deleted_buckets) => {

@@ -2,12 +2,12 @@
 
 use std::sync::{Arc, OnceLock};
 
-use cairn_admin::Monitor;
-use cairn_admin::alerts::Alerter;
 use cairn_client::meta::HostedKind;
 use cairn_config::Config;
 use cairn_meta::{HostedService, Meta};
 use cairn_runtime::Tasks;
+use cairn_status::alerts::Alerter;
+use cairn_status::monitor::Monitor;
 use futures::future::BoxFuture;
 use hyper::body::Bytes;
 

@@ -7,13 +7,13 @@ mod watch;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use cairn_admin::SelfChecks;
 use cairn_client::reports::ReportedCertificate;
 use cairn_config::S3Section;
 use cairn_gateway::Tls;
 use cairn_rpc::tls::Validity;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Tasks};
+use cairn_status::inspect::SelfChecks;
 use futures::future::BoxFuture;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;

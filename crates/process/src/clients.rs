@@ -7,10 +7,10 @@ pub mod remotes;
 use std::sync::Arc;
 
 use anyhow::Result;
-use cairn_admin::master_key::ClusterKeyList;
 use cairn_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_config::Config;
 use cairn_engine::{Dependencies, Engine};
+use cairn_master_key::ClusterKeyList;
 use cairn_runtime::{CpuPool, Tasks, process};
 
 use crate::context::ProcessContext;

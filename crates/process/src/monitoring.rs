@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use cairn_admin::inspect::{Inspector, KeyChecks, search_abandoned_uploads};
-use cairn_admin::master_key::UnusedKeys;
-use cairn_admin::status::ServerStatus;
-use cairn_admin::{Monitor, gauges};
+use cairn_admin::gauges;
+use cairn_admin_api::status::ServerStatus;
 use cairn_client::reports::{ProcessReport, WriteHealth};
 use cairn_client::{Buckets, IdentityCache};
 use cairn_config::{Config, Role};
+use cairn_master_key::UnusedKeys;
 use cairn_request_log::{AuditConfig, AuditLog};
 use cairn_runtime::{Metrics, Tasks};
+use cairn_status::inspect::{Inspector, KeyChecks, search_abandoned_uploads};
+use cairn_status::monitor::Monitor;
 use cairn_types::namespace::APPLY_VERSION;
 use tokio::sync::watch;
 

@@ -46,7 +46,7 @@ pub fn source(
 /// Prints a line of `cairn restore`.
 pub fn print(line: &str) {
     // The restore goes on even if the output is closed.
-    let _ = writeln!(io::stdout(), "{}", cairn_admin::printable::text(line));
+    let _ = writeln!(io::stdout(), "{}", cairn_admin_api::printable::text(line));
 }
 
 /// Prints the output of `cairn restore --list`. Standard output has only the points, because scripts read it.
@@ -55,10 +55,10 @@ pub fn print_list(listing: &PointListing) {
     let _ = writeln!(
         io::stderr(),
         "{}",
-        cairn_admin::printable::text(&listing.notes)
+        cairn_admin_api::printable::text(&listing.notes)
     );
     for line in &listing.lines {
-        print(&cairn_admin::printable::line(line));
+        print(&cairn_admin_api::printable::line(line));
     }
 }
 

@@ -5,20 +5,22 @@ pub mod root_user;
 
 use std::sync::Arc;
 
-use cairn_admin::buckets::{BucketAdmin, BucketOptions};
+use cairn_access_admin::AccessAdmin;
+use cairn_access_admin::buckets::{BucketAdmin, BucketOptions};
+use cairn_access_admin::users::Users;
+use cairn_admin::Admin;
 use cairn_admin::keys::MasterKeySaver;
 use cairn_admin::manage::ClusterManager;
-use cairn_admin::master_key::MasterKeys;
-use cairn_admin::users::Users;
-use cairn_admin::{Admin, Monitor};
 use cairn_client::{Buckets, Reports};
 use cairn_config::Config;
 use cairn_federation::Federation;
 use cairn_identity::{IdentityConfig, IdentityService};
 use cairn_keys::{Keys, KeysConfig};
+use cairn_master_key::MasterKeys;
 use cairn_policy::{Credential, Identity};
 use cairn_runtime::Tasks;
 use cairn_s3::dialect::Dialect;
+use cairn_status::monitor::Monitor;
 use cairn_types::account::CanonicalId;
 use cairn_types::id::ClusterId;
 
@@ -138,8 +140,6 @@ impl Services {
                 root_credential(&roots, key)
             }),
             explainer: explainer(clients.meta.clone(), identities.clone(), config.s3.clone()),
-            provision_handler: cairn_provisioning::api::handler(),
-            grants: grants(clients.meta.clone(), identities.clone(), config.s3.clone()),
             manager: ClusterManager {
                 meta: clients.meta.clone(),
                 topology: clients.topology.clone(),
@@ -147,8 +147,11 @@ impl Services {
                 server: monitor.server(),
             },
             monitor,
-            users,
-            buckets: BucketAdmin::new(Buckets::new(clients.meta.clone()), bucket_options),
+            access: AccessAdmin {
+                users,
+                grants: grants(clients.meta.clone(), identities.clone(), config.s3.clone()),
+                buckets: BucketAdmin::new(Buckets::new(clients.meta.clone()), bucket_options),
+            },
             keys: self.keys.clone(),
             master_keys: self.master_keys.clone(),
             master_key_saver: self.master_key_saver.clone(),

@@ -8,7 +8,7 @@ mod federation;
 mod nodes;
 
 use cairn_admin::listener::MetricsAccess;
-use cairn_admin::peer::Signer;
+use cairn_admin_api::peer::Signer;
 use cairn_config::{Aliases, BUDGET_BYTES_MIN, Config, ConfigError, Environment, RootCredentials};
 use cairn_engine::ReduceLimits;
 use cairn_events::NotifierConfig;

@@ -1,45 +1,81 @@
-//! Server side of the admin API's endpoints for provisioning. The crate `admin` has their paths, and has checked
-//! the signature and begun the audit record before a call arrives here.
+//! Endpoints of the admin API for `cairn admin provision` and `cairn controller`. The listener has checked the
+//! signature and begun the audit record before a call arrives here.
 
-use std::sync::Arc;
-
-use cairn_admin::Admin;
-use cairn_admin::listener::{self, ErrorResponse, json_of};
-use cairn_admin::provision::{APPLY_USER_PATH, ProvisionCall, ProvisionHandler};
-use cairn_admin::users::Subject;
+use cairn_access_admin::AccessAdmin;
+use cairn_access_admin::users::Subject;
+use cairn_admin_api::bodies::{ErrorResponse, json_of, read};
+use futures::future::BoxFuture;
 
 use crate::apply::{apply, check, user};
 use crate::declaration::Declaration;
 use crate::managed;
 
-/// Returns the function for `Admin::provision_handler`.
-///
-/// No declaration waits until its change holds on all gateways: the client requests one barrier after its last entry.
-pub fn handler() -> ProvisionHandler {
-    Arc::new(|admin, call, body| Box::pin(serve(admin, call, body)))
+/// Path of the endpoint that checks a list of declarations. It changes nothing, but requires POST because the
+/// list is in the body.
+pub const CHECK_PATH: &str = "/admin/v1/check-provisioning";
+
+/// Path of the endpoint that applies one declaration.
+pub const APPLY_PATH: &str = "/admin/v1/provision";
+
+/// Path of the endpoint that applies the declaration of a user. Servers of earlier releases have only this one.
+pub const APPLY_USER_PATH: &str = "/admin/v1/provision-user";
+
+/// Path of the endpoint that responds when all provisioned entries hold on every gateway.
+pub const BARRIER_PATH: &str = "/admin/v1/identity-barrier";
+
+/// Path of the endpoint that lists all that one manager holds. It changes nothing, but requires POST because the
+/// manager's name is in the body.
+pub const INVENTORY_PATH: &str = "/admin/v1/managed-inventory";
+
+/// Path of the endpoint that applies one change of a manager.
+pub const MANAGE_PATH: &str = "/admin/v1/provision-managed";
+
+/// Endpoint that [`serve`] serves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProvisionCall {
+    /// A POST to [`CHECK_PATH`].
+    Check,
+    /// A POST to [`APPLY_PATH`].
+    Apply,
+    /// A POST to [`APPLY_USER_PATH`].
+    ApplyUser,
+    /// A POST to [`INVENTORY_PATH`].
+    Inventory,
+    /// A POST to [`MANAGE_PATH`].
+    Manage,
 }
 
-async fn serve(admin: &Admin, call: ProvisionCall, body: &[u8]) -> Result<String, ErrorResponse> {
-    Ok(match call {
-        ProvisionCall::Check => {
-            let entries: Vec<Declaration> = listener::read(body)?;
-            json_of(&check(admin, &entries).await?)
-        }
-        ProvisionCall::Apply => json_of(&apply(admin, &listener::read(body)?).await?),
-        ProvisionCall::ApplyUser => {
-            let done = user::apply(admin, Subject::User, &listener::read(body)?).await?;
-            tracing::info!(
-                path = APPLY_USER_PATH,
-                id = done.id,
-                changed = done.changed,
-                "applied a user change"
-            );
-            json_of(&done)
-        }
-        ProvisionCall::Inventory => {
-            json_of(&managed::inventory(admin, &listener::read(body)?).await?)
-        }
-        ProvisionCall::Manage => json_of(&managed::change(admin, &listener::read(body)?).await?),
+/// Takes the JSON body of an authenticated call, and returns the JSON of the response.
+///
+/// No declaration waits until its change holds on all gateways: the client requests one barrier after its last entry.
+///
+/// # Errors
+/// The response to an invalid body or to a failed change.
+pub fn serve<'a>(
+    admin: &'a AccessAdmin,
+    call: ProvisionCall,
+    body: &'a [u8],
+) -> BoxFuture<'a, Result<String, ErrorResponse>> {
+    Box::pin(async move {
+        Ok(match call {
+            ProvisionCall::Check => {
+                let entries: Vec<Declaration> = read(body)?;
+                json_of(&check(admin, &entries).await?)
+            }
+            ProvisionCall::Apply => json_of(&apply(admin, &read(body)?).await?),
+            ProvisionCall::ApplyUser => {
+                let done = user::apply(admin, Subject::User, &read(body)?).await?;
+                tracing::info!(
+                    path = APPLY_USER_PATH,
+                    id = done.id,
+                    changed = done.changed,
+                    "applied a user change"
+                );
+                json_of(&done)
+            }
+            ProvisionCall::Inventory => json_of(&managed::inventory(admin, &read(body)?).await?),
+            ProvisionCall::Manage => json_of(&managed::change(admin, &read(body)?).await?),
+        })
     })
 }
 

@@ -12,8 +12,9 @@ pub(crate) mod user;
 
 use std::collections::HashSet;
 
-use cairn_admin::users::{Subject, UserChangeResult, UserSpec};
-use cairn_admin::{Admin, ChangeError, accounts};
+use cairn_access_admin::AccessAdmin;
+use cairn_access_admin::users::{Subject, UserChangeResult, UserSpec};
+use cairn_admin_api::ChangeError;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{IDENTITY_VERSION, KEY_TERMS_VERSION};
 use futures::future::BoxFuture;
@@ -73,7 +74,7 @@ impl Provisioned {
 
 /// Checks whether the entries can be applied in this order, and returns the first one that cannot. Changes nothing.
 pub(crate) fn check<'a>(
-    admin: &'a Admin,
+    admin: &'a AccessAdmin,
     entries: &'a [Declaration],
 ) -> BoxFuture<'a, Result<Option<Rejection>, ChangeError>> {
     Box::pin(async move {
@@ -95,7 +96,7 @@ pub(crate) fn check<'a>(
                 }
                 Declaration::AbsentKey(key, user) => users.remove_key(key, user.as_deref()),
                 Declaration::Key(new) => {
-                    admin.manager.require_format(KEY_TERMS_VERSION).await?;
+                    admin.require_format(KEY_TERMS_VERSION).await?;
                     users.provision_key(new)
                 }
                 Declaration::Bucket(spec) => {
@@ -123,11 +124,11 @@ pub(crate) fn check<'a>(
 /// Applies one entry, and logs the result. Writes nothing if the cluster already matches the entry, so the call
 /// can be repeated safely after any error.
 pub(crate) fn apply<'a>(
-    admin: &'a Admin,
+    admin: &'a AccessAdmin,
     entry: &'a Declaration,
 ) -> BoxFuture<'a, Result<Provisioned, ChangeError>> {
     Box::pin(async move {
-        let Admin { users, buckets, .. } = admin;
+        let AccessAdmin { users, buckets, .. } = admin;
         let done = match entry {
             Declaration::AbsentBucket(name) => {
                 Provisioned::Bucket(bucket::remove(buckets, name).await?)
@@ -136,7 +137,7 @@ pub(crate) fn apply<'a>(
                 let directory = users.directory().await?;
                 absent(id, users.remove_stored(&directory, id).await)?
             }
-            Declaration::AbsentAccount(id) => absent(id, accounts::remove(admin, id).await)?,
+            Declaration::AbsentAccount(id) => absent(id, admin.remove_account(id).await)?,
             Declaration::Account(spec) => {
                 Provisioned::User(user::apply(admin, Subject::Account, spec).await?)
             }
@@ -158,13 +159,13 @@ pub(crate) fn apply<'a>(
 }
 
 async fn check_owner(
-    admin: &Admin,
+    admin: &AccessAdmin,
     users: &mut UserForecast<'_>,
     subject: Subject,
     spec: &UserSpec,
 ) -> Result<(), ProvisionError> {
     if subject == Subject::Account || spec.quota.is_some() {
-        admin.manager.require_format(IDENTITY_VERSION).await?;
+        admin.require_format(IDENTITY_VERSION).await?;
     }
     users.provision(subject, spec)
 }
@@ -172,7 +173,7 @@ async fn check_owner(
 /// Returns the buckets that could prevent the deletion of a user: all that the entries do not delete.
 /// The list is empty if the entries delete no user.
 async fn buckets_that_block_deletions(
-    admin: &Admin,
+    admin: &AccessAdmin,
     entries: &[Declaration],
 ) -> Result<Vec<BucketEntry>, ChangeError> {
     let deletes_user = |entry| {

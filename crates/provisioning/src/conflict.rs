@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use cairn_admin::ChangeError;
+use cairn_admin_api::ChangeError;
 use serde::{Deserialize, Serialize};
 
 /// First entry of a list that cannot be applied.

@@ -5,8 +5,8 @@
 
 pub mod bucket;
 
-use cairn_admin::access::GrantSpec;
-use cairn_admin::users::{NewKey, UserSpec};
+use cairn_access_admin::grants::GrantSpec;
+use cairn_access_admin::users::{NewKey, UserSpec};
 use serde::{Deserialize, Serialize};
 
 use bucket::BucketSpec;

@@ -11,7 +11,7 @@ use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use cairn_admin::users::Subject;
+use cairn_access_admin::users::Subject;
 use cairn_config::toml_file::Mistake;
 use cairn_config::values::DefaultBucket;
 use cairn_policy::CannedPolicy;

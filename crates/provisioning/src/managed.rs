@@ -10,7 +10,8 @@ mod owner;
 mod principal;
 mod trust;
 
-use cairn_admin::{Admin, ChangeError};
+use cairn_access_admin::AccessAdmin;
+use cairn_admin_api::ChangeError;
 use futures::future::BoxFuture;
 
 pub(crate) use inventory::inventory;
@@ -22,7 +23,7 @@ pub use model::{
 
 /// Applies one change of a manager. Writes nothing if the cluster already matches it.
 pub(crate) fn change<'a>(
-    admin: &'a Admin,
+    admin: &'a AccessAdmin,
     request: &'a ChangeRequest,
 ) -> BoxFuture<'a, Result<Outcome, ChangeError>> {
     Box::pin(async move {

@@ -8,7 +8,8 @@ mod watch;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use cairn_admin::{Admin, ChangeError};
+use cairn_access_admin::AccessAdmin;
+use cairn_admin_api::ChangeError;
 
 use crate::apply::{apply, check};
 use crate::file::Plan;
@@ -43,7 +44,7 @@ fn log_warnings(plan: &Plan) {
 }
 
 /// Compares all entries with the cluster. The error for a conflict names the entry's file and line.
-async fn check_plan(plan: &Plan, admin: &Admin, attempts: u32) -> Result<()> {
+async fn check_plan(plan: &Plan, admin: &AccessAdmin, attempts: u32) -> Result<()> {
     if plan.declarations.is_empty() {
         return Ok(());
     }
@@ -56,7 +57,7 @@ async fn check_plan(plan: &Plan, admin: &Admin, attempts: u32) -> Result<()> {
 }
 
 /// Applies all entries in order, and waits until they hold on every gateway.
-async fn apply_plan(plan: &Plan, admin: &Admin, attempts: u32) -> Result<(), StepError> {
+async fn apply_plan(plan: &Plan, admin: &AccessAdmin, attempts: u32) -> Result<(), StepError> {
     let mut needs_barrier = false;
     for entry in &plan.declarations {
         let done = retry(attempts, || apply(admin, entry)).await;

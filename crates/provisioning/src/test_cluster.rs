@@ -1,45 +1,36 @@
-//! Admin API for unit tests, on a metadata node in memory and without storage nodes.
+//! Users, grants and buckets for unit tests, on a metadata node in memory and without storage nodes.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_admin::buckets::{BucketAdmin, BucketOptions};
-use cairn_admin::grants::{Grants, RuleSource, Rules};
-use cairn_admin::inspect::{Inspector, KeyChecks};
-use cairn_admin::manage::ClusterManager;
-use cairn_admin::master_key::{ClusterKeyList, MasterKeys, UnusedKeys};
-use cairn_admin::peer::Signer;
-use cairn_admin::users::Users;
-use cairn_admin::{Admin, ChangeError, Monitor};
-use cairn_client::reports::{ProcessReport, WriteHealth};
+use cairn_access_admin::AccessAdmin;
+use cairn_access_admin::buckets::{BucketAdmin, BucketOptions};
+use cairn_access_admin::grants::{Grants, RuleSource, Rules};
+use cairn_access_admin::users::Users;
+use cairn_admin_api::ChangeError;
 use cairn_client::settings::BucketWithSettings;
-use cairn_client::{Buckets, IdentityCache, MetaClient, Peers, ShardClient, TopologyCache};
+use cairn_client::{Buckets, MetaClient};
 use cairn_crypto::{KeyRing, MasterKey};
 use cairn_identity::{IdentityConfig, IdentityService, Limits};
 use cairn_keys::{Keys, KeysConfig};
+use cairn_master_key::{ClusterKeyList, MasterKeys};
 use cairn_policy::context::Context;
 use cairn_policy::{Action, CanonicalId, Credential, Identity, SecretKey};
-use cairn_rpc::socket::Dialer;
 use cairn_runtime::{Metrics, Tasks};
 use cairn_s3::dialect::Dialect;
 use cairn_testkit::catalog_node::{CLUSTER, CatalogNode, NODE, TimerClock, gateway, genesis};
-use cairn_types::cluster::{Maintenance, Topology};
-use cairn_types::id::{Epoch, PoolId};
 use cairn_types::name::ObjectKey;
 use futures::future::BoxFuture;
 use tempfile::TempDir;
-use tokio::sync::watch;
 
-use crate::api;
 use crate::file::Plan;
 
 const ROOT_KEY: &str = "root-key";
 
 /// Cluster without users and buckets. Its clock follows tokio's timers, so tests can pause it.
 pub(crate) struct TestCluster {
-    pub(crate) admin: Admin,
+    pub(crate) admin: AccessAdmin,
     directory: TempDir,
     _tasks: Tasks,
 }
@@ -92,7 +83,7 @@ impl RuleSource for NoGateway {
     }
 }
 
-fn admin(meta: &MetaClient) -> Admin {
+fn admin(meta: &MetaClient) -> AccessAdmin {
     let master_keys = MasterKeys {
         ring: KeyRing::new(vec![MasterKey::generate()]),
         meta: meta.clone(),
@@ -118,7 +109,7 @@ fn admin(meta: &MetaClient) -> Admin {
         limits: Limits::default(),
         configured_providers: Vec::new(),
     };
-    let identities = IdentityService::new(meta.clone(), keys.clone(), config);
+    let identities = IdentityService::new(meta.clone(), keys, config);
     let options = BucketOptions {
         root_id,
         dialect: Dialect::Aws,
@@ -126,70 +117,9 @@ fn admin(meta: &MetaClient) -> Admin {
         is_reserved_name: |_| false,
     };
     let cluster_keys = ClusterKeyList::new(meta.clone());
-    let manager = manager(meta);
-    Admin {
-        authenticate: Arc::new(|_| Ok(())),
-        monitor: monitor(&manager),
-        manager,
-        users: Users::new(identities.clone(), Some(master_keys.clone()), cluster_keys),
+    AccessAdmin {
+        users: Users::new(identities.clone(), Some(master_keys), cluster_keys),
         grants: Grants::new(identities, Arc::new(NoGateway)),
-        explainer: Arc::new(|_| unreachable!("provisioning decides no request")),
-        provision_handler: api::handler(),
         buckets: BucketAdmin::new(Buckets::new(meta.clone()), options),
-        keys,
-        master_keys: Some(master_keys),
-        master_key_saver: None,
-        place_checker: None,
-        outbound: None,
     }
-}
-
-fn manager(meta: &MetaClient) -> ClusterManager {
-    let topology = TopologyCache::fixed(Topology {
-        cluster: CLUSTER,
-        epoch: Epoch::new(1),
-        data_groups: Vec::new(),
-        nodes: Vec::new(),
-        disks: Vec::new(),
-        pools: Vec::new(),
-        placement_groups: Vec::new(),
-        meta_nodes: Vec::new(),
-        write_pool: PoolId::new(0),
-        maintenance: Maintenance::default(),
-        storage_classes: BTreeMap::new(),
-    });
-    let peers = Peers::new(gateway(), Dialer::new(&Metrics::new()), []);
-    ClusterManager {
-        meta: meta.clone(),
-        shards: ShardClient::new(peers, topology.clone(), meta.clock().clone()),
-        topology,
-        server: None,
-    }
-}
-
-fn monitor(manager: &ClusterManager) -> Monitor {
-    let meta = &manager.meta;
-    let keys = KeyChecks {
-        process: "test".to_owned(),
-        serves_s3: false,
-        master_key: None,
-        identities: IdentityCache::new(meta.clone()),
-        cluster_keys: ClusterKeyList::new(meta.clone()),
-        root: Signer {
-            access_key: ROOT_KEY.to_owned(),
-            secret_key: SecretKey::new("root secret"),
-            region: "us-east-1".to_owned(),
-        },
-        unused_keys: UnusedKeys::default(),
-        vault_token: Arc::default(),
-    };
-    let inspector = Inspector::new(
-        meta.clone(),
-        manager.topology.clone(),
-        manager.shards.clone(),
-        keys,
-        ProcessReport::default(),
-        watch::channel(WriteHealth::default()).1,
-    );
-    Monitor::new(inspector, Metrics::new())
 }

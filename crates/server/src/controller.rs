@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use cairn_admin::peer::Signer;
+use cairn_admin_api::peer::Signer;
 use cairn_cli::arguments::ControllerArguments;
 use cairn_config::{Aliases, Config, Environment, RootKeys};
 use cairn_controller::{ApiServer, Controller, Options, Store};

@@ -25,7 +25,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use cairn_admin::printable;
+use cairn_admin_api::printable;
 use cairn_cli::arguments::{Arguments, Command};
 use cairn_cli::manual;
 use cairn_cli::operator::{self, ServerCommands};

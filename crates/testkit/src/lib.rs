@@ -1,7 +1,7 @@
 //! Test support shared by several crates. Product code never depends on it.
 //!
 //! Each module has a Cargo feature of the same name, except `btree_store`, whose feature is
-//! `catalog`.
+//! `catalog`, and `topology`, which needs none.
 //!
 //! # Modules
 //!
@@ -11,6 +11,7 @@
 //! - `metadata_service` is a fake metadata node whose replies the test supplies.
 //! - `simulated_disk` is a disk in memory that can lose unsynced writes in a power cut.
 //! - `storage_node` is a storage node in the test's process, with one disk in memory.
+//! - `topology` builds the topology of a large cluster.
 
 #[cfg(feature = "arbitrary")]
 pub mod arbitrary;
@@ -24,6 +25,7 @@ pub mod metadata_service;
 pub mod simulated_disk;
 #[cfg(feature = "storage-node")]
 pub mod storage_node;
+pub mod topology;
 
 #[cfg(feature = "catalog")]
 pub use btree_store::{BTreeCursor, BTreeStore, ReadCounts};

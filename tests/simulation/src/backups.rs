@@ -12,7 +12,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use anyhow::{Result, ensure};
-use cairn_admin::backup::Backup;
+use cairn_status::inspect::backup::metadata::Backup;
 use futures::future::join_all;
 use serde_json::{Value, json};
 

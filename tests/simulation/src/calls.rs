@@ -99,7 +99,11 @@ pub(crate) async fn admin(cluster: &Cluster, command: &str, body: &Value) -> Res
         Call::new("POST", &format!("/admin/v1/{command}?sha256={hash}")).body(body.to_string())
     };
     let address = cluster.any(Role::Gateway).machine.address(CONSOLE_PORT);
-    success(&call.send_to(&address, cairn_admin::peer::SERVICE).await?)
+    success(
+        &call
+            .send_to(&address, cairn_admin_api::peer::SERVICE)
+            .await?,
+    )
 }
 
 /// Repeats an attempt until it succeeds. Returns the last error after `RECOVERY_TIMEOUT`.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Result, bail, ensure};
-use cairn_admin::status::ClusterStatus;
+use cairn_admin_api::status::ClusterStatus;
 use cairn_config::Role;
 use cairn_runtime::millis;
 use serde_json::{Value, json};
@@ -243,7 +243,7 @@ async fn remove(cluster: &Cluster, node: &Node) -> Result<()> {
     let _control = node.control.lock().await;
     node.is_leaving.set(true);
     let is_gone = |status: &ClusterStatus| {
-        let has_left = |group: &cairn_admin::status::GroupStatus| {
+        let has_left = |group: &cairn_admin_api::status::GroupStatus| {
             group.leader.is_some() && group.voters.len() == cluster.plan.meta_nodes
         };
         status.nodes.iter().all(|one| one.name != node.name) && status.groups.iter().all(has_left)

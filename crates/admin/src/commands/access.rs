@@ -1,12 +1,12 @@
 //! `cairn admin grant`, `revoke` and `access`.
 
+use cairn_access_admin::grants::{
+    Access, Creation, GrantSpec, Granted, Operator, Place, Revoked, Scope,
+};
+use cairn_admin_api::ChangeError;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::grants::{
-    Access, Creation, GrantError, Granted, Level, Operator, Place, Revoked, Scope,
-};
-use crate::model::error::ChangeError;
 
 /// Path of the endpoint that takes a [`GrantSpec`] and returns a [`Granted`].
 pub const GRANT_PATH: &str = "/admin/v1/grant";
@@ -16,21 +16,6 @@ pub const REVOKE_PATH: &str = "/admin/v1/revoke";
 
 /// Path of the endpoint that takes a [`Selection`] and returns an [`Access`]. It changes nothing.
 pub const LIST_PATH: &str = "/admin/v1/access";
-
-/// Description of a grant.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct GrantSpec {
-    /// Name of a user of the default account, or ARN of a user or role.
-    pub user: String,
-    /// Name of the bucket.
-    pub bucket: String,
-    /// Folder; empty for the whole bucket.
-    #[serde(default)]
-    pub folder: String,
-    /// Level of the grant.
-    pub level: Level,
-}
 
 /// Person and place. `None` selects all.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,25 +29,21 @@ pub struct Selection {
     pub path: String,
 }
 
-impl GrantSpec {
-    /// Returns the bucket and the folder.
-    ///
-    /// # Errors
-    /// See [`Place::new`].
-    pub fn place(&self) -> Result<Place, GrantError> {
-        Place::new(&self.bucket, &self.folder)
-    }
-}
-
 pub(crate) async fn grant(admin: &Admin, spec: GrantSpec) -> Result<Granted, ChangeError> {
     let place = spec.place()?;
-    if admin.grants.find_bucket(&place.bucket).await?.is_none() {
+    if admin
+        .access
+        .grants
+        .find_bucket(&place.bucket)
+        .await?
+        .is_none()
+    {
         let name = place.bucket;
         return Err(ChangeError::NoSuch(format!(
             "bucket {name} does not exist: create it with `cairn admin bucket create {name}`"
         )));
     }
-    let granting = admin.grants.grant(
+    let granting = admin.access.grants.grant(
         &Operator,
         &spec.user,
         &place,
@@ -82,7 +63,7 @@ pub(crate) async fn revoke(admin: &Admin, selection: Selection) -> Result<Revoke
         Some(bucket) => Scope::Within(Place::new(bucket, &selection.path)?),
         None => Scope::All,
     };
-    let revoked = admin.grants.revoke(&Operator, &user, &scope).await?;
+    let revoked = admin.access.grants.revoke(&Operator, &user, &scope).await?;
     tracing::info!(
         who = revoked.who.arn,
         count = revoked.removed.len(),
@@ -94,10 +75,11 @@ pub(crate) async fn revoke(admin: &Admin, selection: Selection) -> Result<Revoke
 pub(crate) async fn list(admin: &Admin, selection: Selection) -> Result<Access, ChangeError> {
     let who = selection.user.as_deref();
     let Some(bucket) = &selection.bucket else {
-        return Ok(admin.grants.survey(&Operator, who, None, "").await?);
+        return Ok(admin.access.grants.survey(&Operator, who, None, "").await?);
     };
     let bucket = Place::new(bucket, "")?.bucket;
     Ok(admin
+        .access
         .grants
         .of_bucket(&Operator, &bucket, &selection.path, who)
         .await?)

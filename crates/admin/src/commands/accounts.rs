@@ -1,13 +1,12 @@
 //! `cairn admin account`: the accounts besides the default one. Their roots are stored like standalone users, so
-//! the module `users` makes most changes.
+//! `cairn_access_admin::users` makes most changes.
 
+use cairn_access_admin::users::{Key, Subject, User};
+use cairn_admin_api::ChangeError;
 use cairn_types::account::AccountEntry;
-use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::model::error::ChangeError;
-use crate::users::{Key, Subject, User, UserChangeResult, UserEdit, check_owns_none};
 
 /// Path of the endpoint that returns an [`Account`] for each account.
 pub const LIST_PATH: &str = "/admin/v1/accounts";
@@ -30,41 +29,11 @@ pub struct Account {
 }
 
 pub(crate) async fn list(admin: &Admin) -> Result<Vec<Account>, ChangeError> {
-    let directory = admin.users.directory().await?;
+    let directory = admin.access.users.directory().await?;
     Ok(Subject::Account
         .entries(&directory)
         .map(Account::from)
         .collect())
-}
-
-/// Deletes an account that owns no bucket, with all its IAM entities. An interrupted call can be repeated.
-///
-/// # Errors
-/// All kinds of `ChangeError`.
-pub fn remove<'a>(
-    admin: &'a Admin,
-    name: &'a str,
-) -> BoxFuture<'a, Result<UserChangeResult, ChangeError>> {
-    Box::pin(async move {
-        let roots = admin.users.of(Subject::Account);
-        let directory = roots.directory().await?;
-        let id = &Subject::Account.find(&directory, name)?.id;
-        check_owns_none(
-            Subject::Account,
-            id.as_str(),
-            &admin.buckets.entries().await?,
-        )?;
-        // The entities go in batches. Meanwhile, nobody may add new ones, or act with a part of their policies.
-        let suspension = UserEdit {
-            id: id.to_string(),
-            suspended: Some(true),
-            ..UserEdit::default()
-        };
-        roots.edit(&suspension).await?;
-        roots.barrier().await;
-        roots.service().delete_records(id).await?;
-        roots.remove_stored(&directory, id.as_str()).await
-    })
 }
 
 impl From<&AccountEntry> for Account {

@@ -4,15 +4,14 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
 
+use cairn_admin_api::{ChangeError, peer};
 pub use cairn_request_log::FailedRequest;
 use cairn_runtime::warnings;
+use cairn_status::monitor::traffic::Traffic;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
 use super::gather::{MissingProcess, Part, gather, processes};
-use crate::model::error::ChangeError;
-pub use crate::monitor::traffic::{INTERVAL_MS, Traffic, WINDOW_MS};
-use crate::peer;
 
 /// Path of the endpoint that returns the [`Activity`] of the cluster.
 pub const PATH: &str = "/admin/v1/activity";

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use cairn_admin_api::ChangeError;
+use cairn_status::inspect::backup::history::NO_BACKUP_WHILE_QUIET;
+use cairn_status::inspect::metadata::query::query_meta_nodes;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{DATA_GROUPS_VERSION, MAX_DATA_GROUPS, MaintenanceMutation};
 use serde::{Deserialize, Serialize};
 
 use super::{Admin, backup, clock};
-use crate::inspect::backup::history::NO_BACKUP_WHILE_QUIET;
-use crate::inspect::metadata::query::query_meta_nodes;
-use crate::model::error::ChangeError;
 
 /// Path of the endpoint that takes an [`AddGroups`].
 pub const PATH: &str = "/admin/v1/add-groups";

@@ -1,14 +1,14 @@
 //! `cairn admin alerts`: the channels and the open alerts, and the test of the channels.
 
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::status::{AlertsStatus, Finding, FindingKind};
 use cairn_client::meta::HostedKind;
+use cairn_status::alerts::{AlertsCall, TestResult, may_be_trial, open_alerts};
 use serde::{Deserialize, Serialize};
 
 pub use cairn_alerts::{Alert, Severity};
 
 use super::Admin;
-use crate::alerts::{AlertsCall, TestResult, may_be_trial, open_alerts};
-use crate::model::error::ChangeError;
-use crate::model::status::{AlertsStatus, Finding, FindingKind};
 
 /// Path that returns the [`AlertsReport`].
 pub const PATH: &str = "/admin/v1/alerts";

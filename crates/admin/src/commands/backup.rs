@@ -1,26 +1,20 @@
 //! `cairn admin backup`: shows the backup, and requests new ones and checks. With `backup.destination`, the commands
 //! concern the backup of everything, and otherwise that of the metadata.
 
-mod calls;
-mod points;
-
 use std::time::Duration;
 
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::backup::{BackupCall, PointList, PointsRequest};
+use cairn_admin_api::status::{FindingKind, FullBackup};
+use cairn_status::inspect::backup::history::{NO_BACKUP_WHILE_QUIET, follows_from_quiet};
+use cairn_status::inspect::backup::metadata::{Backup, NO_BACKUP, writer};
+use cairn_status::inspect::backup::{everything, gaps, views};
+use cairn_status::inspect::metadata::query::query_meta_nodes;
+use cairn_status::inspect::metadata::report::MetadataReport;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::inspect::backup::history::{NO_BACKUP_WHILE_QUIET, follows_from_quiet};
-use crate::inspect::backup::metadata::writer;
-pub use crate::inspect::backup::metadata::{Backup, NO_BACKUP};
-use crate::inspect::backup::{everything, gaps, views};
-use crate::inspect::metadata::query::query_meta_nodes;
-use crate::inspect::metadata::report::MetadataReport;
 use crate::manage::ClusterManager;
-use crate::model::error::ChangeError;
-use crate::model::status::{FindingKind, FullBackup};
-pub use calls::{BackupCall, NO_DESTINATION};
-pub(crate) use points::points;
-pub use points::{POINTS_PATH, PointList, PointSummary, PointsRequest};
 
 /// Path of the endpoint that returns a [`Backup`].
 pub const STATUS_PATH: &str = "/admin/v1/backup";
@@ -237,4 +231,17 @@ async fn request_snapshot(
         .request_backup(node.id, body.is_verify_only)
         .await;
     requested.map_err(|error| ChangeError::Unavailable(error.to_string()))
+}
+
+/// Returns a page of points, and compares their files with the place.
+pub(crate) async fn points(
+    admin: &Admin,
+    request: PointsRequest,
+) -> Result<PointList, ChangeError> {
+    let call = BackupCall::Points(request);
+    match admin.manager.call_backup(&call).await {
+        // A listing changes nothing, so its outcome is never unknown.
+        Err(ChangeError::Incomplete(reason)) => Err(ChangeError::Unavailable(reason)),
+        result => result,
+    }
 }

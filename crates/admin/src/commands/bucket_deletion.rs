@@ -8,6 +8,10 @@ mod pass;
 
 use std::time::Duration;
 
+use cairn_access_admin::buckets::bucket_name;
+use cairn_access_admin::grants::{Grant, Operator, Place, Right, Scope, Source};
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::steps::{self, TimeLimit};
 use cairn_import::{Job, Phase};
 use cairn_s3::xml::replication::parse_replication;
 use cairn_s3_client::{Client, Request, Retries};
@@ -19,10 +23,6 @@ use serde::{Deserialize, Serialize};
 use self::pass::Pass;
 use super::Admin;
 use super::explain::{Explanation, Question};
-use crate::buckets::bucket_name;
-use crate::grants::{Grant, Operator, Place, Right, Scope, Source};
-use crate::model::error::ChangeError;
-use crate::steps::{self, TimeLimit};
 
 /// Path of the endpoint that takes a [`ReviewRequest`] and returns a [`Review`]. It changes nothing.
 pub const REVIEW_PATH: &str = "/admin/v1/review-bucket-deletion";
@@ -128,20 +128,29 @@ impl Review {
 
 pub(crate) async fn review(admin: &Admin, request: ReviewRequest) -> Result<Review, ChangeError> {
     let name = bucket_name(&request.bucket)?;
-    let current = admin.buckets.require(&name).await?;
+    let current = admin.access.buckets.require(&name).await?;
     let import = Job::of(&current.settings).ok().flatten();
     if import.is_some_and(|job| !matches!(job.phase, Phase::Finished | Phase::Cancelled)) {
         return Err(ChangeError::Refused(format!(
             "bucket {name} is being imported: end that first; see `cairn admin import status {name}`"
         )));
     }
-    let counters = admin.buckets.client().counters(&current.bucket).await?;
+    let counters = admin
+        .access
+        .buckets
+        .client()
+        .counters(&current.bucket)
+        .await?;
     if counters.versions > 0 && replicates_deletions(&current.settings) {
         return Err(ChangeError::Refused(format!(
             "a rule of bucket {name} has DeleteReplication, so emptying it would delete its copies at the destination too: first run `aws s3api delete-bucket-replication --bucket {name}`"
         )));
     }
-    let access = admin.grants.of_bucket(&Operator, &name, "", None).await?;
+    let access = admin
+        .access
+        .grants
+        .of_bucket(&Operator, &name, "", None)
+        .await?;
     let by_policy = access.others.iter().filter(|other| {
         matches!(
             other.source,
@@ -156,6 +165,7 @@ pub(crate) async fn review(admin: &Admin, request: ReviewRequest) -> Result<Revi
     if counters.versions > 0 {
         refusal = refusal.or(denial(admin, "s3:ListBucketVersions", &name).await?);
         protected_places = admin
+            .access
             .grants
             .root_obstacles(&current, Right::DeleteVersions)
             .await?;
@@ -239,12 +249,21 @@ pub(crate) async fn step(admin: &Admin, mut position: Position) -> Result<Step, 
             "bucket {name} stays, because objects have arrived meanwhile: stop the program that writes them, and run the command again"
         )));
     }
-    if is_first && admin.buckets.require(&name).await?.settings.lock.is_none() {
+    if is_first
+        && admin
+            .access
+            .buckets
+            .require(&name)
+            .await?
+            .settings
+            .lock
+            .is_none()
+    {
         position.stage = Stage::Empty;
         step.next = Some(position);
         return Ok(step);
     }
-    let clock = admin.buckets.client().meta().clock();
+    let clock = admin.access.buckets.client().meta().clock();
     let mut pass = Pass::new(admin, &client, &name, position);
     steps::run(&mut pass, TimeLimit::start(&**clock, STEP_INTERVAL)).await?;
     step.next = Some(pass.position);
@@ -258,7 +277,11 @@ async fn delete_if_empty(
     name: &BucketName,
     id: BucketId,
 ) -> Result<Option<Vec<String>>, ChangeError> {
-    let access = admin.grants.of_bucket(&Operator, name, "", None).await?;
+    let access = admin
+        .access
+        .grants
+        .of_bucket(&Operator, name, "", None)
+        .await?;
     let request = Request::delete_bucket(name.as_str()).extension(id);
     if let Err(error) = client.send(request).await {
         return match error.rejection() {
@@ -280,7 +303,7 @@ async fn delete_if_empty(
 
 /// Whether the bucket with this id no longer exists. Its name may belong to another one.
 async fn is_gone(admin: &Admin, name: &BucketName, id: BucketId) -> Result<bool, ChangeError> {
-    let entry = admin.grants.find_bucket(name).await?;
+    let entry = admin.access.grants.find_bucket(name).await?;
     Ok(entry.is_none_or(|entry| entry.bucket != id))
 }
 
@@ -294,7 +317,12 @@ async fn remove_grants(admin: &Admin, bucket: BucketName, grants: &[Grant]) -> V
     people.dedup();
     let mut warnings = Vec::new();
     for who in people {
-        if let Err(error) = admin.grants.remove(&Operator, &who.arn, &scope).await {
+        if let Err(error) = admin
+            .access
+            .grants
+            .remove(&Operator, &who.arn, &scope)
+            .await
+        {
             warnings.push(format!("revoke the grants of {who}: {error}; {advice}"));
         }
     }

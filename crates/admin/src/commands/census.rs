@@ -12,6 +12,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::steps::{self, TimeLimit, Work};
 use cairn_census::{BucketTotal, GroupScan, Page, Tally, bucket_totals};
 use cairn_client::{Buckets, QueryError};
 use cairn_types::id::{BlobId, DiskId};
@@ -23,8 +25,6 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::{Admin, restore};
-use crate::model::error::ChangeError;
-use crate::steps::{self, TimeLimit, Work};
 
 use affected::{AffectedBlob, Namer};
 use cursor::Cursor;

@@ -1,15 +1,14 @@
 //! Steps of the system clock, for `cairn admin clock`.
 
+use cairn_admin_api::ChangeError;
 use cairn_client::Blobs;
 use cairn_s3::date::parse_iso8601;
+use cairn_status::inspect::metadata::clock::ClockReport;
 use cairn_types::namespace::CLOCK_VERSION;
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::model::error::ChangeError;
-
-pub use crate::inspect::metadata::clock::ClockReport;
 
 /// Path of the endpoint that returns the [`ClockReport`].
 pub const PATH: &str = "/admin/v1/clock";

@@ -3,13 +3,16 @@
 
 use std::time::Duration;
 
+use cairn_admin_api::ChangeError;
 use cairn_census::conversion::{self, Conversions};
 pub use cairn_census::conversion::{Amount, Conversion, ConversionState};
 use cairn_census::planning::{self, PlanningError};
 use cairn_census::profiles;
 use cairn_client::reports::Role;
 use cairn_client::{Blobs, Buckets, QueryError, Reports, WorkRecords};
+use cairn_master_key::reports_of;
 use cairn_runtime::random;
+use cairn_status::inspect::redundancy::profile::ProfileOrigin;
 use cairn_types::cluster::Profile;
 use cairn_types::id::BlobId;
 use cairn_types::name::BucketName;
@@ -17,10 +20,7 @@ use cairn_types::namespace::Refusal;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::inspect::redundancy::profile::ProfileOrigin;
 use crate::manage::ClusterManager;
-use crate::master_key::reports_of;
-use crate::model::error::ChangeError;
 
 /// Path that returns a [`ConvertReport`] with all conversions.
 pub const LIST_PATH: &str = "/admin/v1/conversions";

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use cairn_admin_api::{ChangeError, Medium};
 use cairn_client::shards::{AddDiskError, AddedDisk, NodeDescription};
 use cairn_client::topology::Layout;
 use cairn_runtime::threads;
@@ -14,8 +15,6 @@ use serde::{Deserialize, Serialize};
 use super::Admin;
 use crate::manage::ClusterManager;
 use crate::manage::find::find_storage;
-use crate::model::error::ChangeError;
-use crate::model::medium::Medium;
 
 /// Path of the endpoint that takes an [`AddDisk`].
 pub const ADD_PATH: &str = "/admin/v1/add-disk";

@@ -2,19 +2,19 @@
 
 mod narrowing;
 
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::units::{Size, counted};
 use cairn_census::placement::{PlannedMove, drain_plan, weakened_groups};
 use cairn_census::reports::Obstacle;
 use cairn_client::topology::Layout;
+use cairn_status::inspect::backup::history::NO_BACKUP_WHILE_QUIET;
 use cairn_types::cluster::DiskState;
 use cairn_types::id::DiskId;
 use serde::{Deserialize, Serialize};
 
 use super::{Admin, backup};
-use crate::inspect::backup::history::NO_BACKUP_WHILE_QUIET;
 pub use crate::manage::outlook::Move;
 use crate::manage::outlook::{Outlook, groups_on, node_name};
-use crate::model::error::ChangeError;
-use crate::model::units::{Size, counted};
 
 /// Path of the endpoint that takes a [`DrainRequest`] and returns a [`DrainStatus`].
 pub const PATH: &str = "/admin/v1/drain";

@@ -1,10 +1,9 @@
 //! Targets of events, for operators.
 
+use cairn_admin_api::{ChangeError, printable};
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::model::error::ChangeError;
-use crate::model::printable;
 
 /// Path of a gateway's endpoint that returns a list of [`Target`].
 pub const TARGETS_PATH: &str = "/admin/v1/targets";

@@ -4,10 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use cairn_admin_api::ChangeError;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-
-use crate::model::error::ChangeError;
 
 /// Path of the endpoint that takes a [`Question`] and returns an [`Explanation`]. It changes nothing.
 pub const PATH: &str = "/admin/v1/explain";

@@ -3,16 +3,16 @@
 pub mod cursor;
 pub mod limits;
 
+use cairn_access_admin::buckets::bucket_name;
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::status::ConsumerStatus;
+use cairn_status::inspect::feeds::all;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::FEED_VERSION;
 use cairn_types::namespace::feed::Consumer;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::buckets::bucket_name;
-use crate::inspect::feeds::all;
-use crate::model::error::ChangeError;
-use crate::model::status::ConsumerStatus;
 
 /// Path of the endpoint that takes a [`Selection`] and returns a list of [`ConsumerStatus`].
 pub const CONSUMERS_PATH: &str = "/admin/v1/consumers";
@@ -43,11 +43,11 @@ pub(crate) async fn select(
     bucket: Option<&str>,
 ) -> Result<Vec<(GroupId, Consumer)>, ChangeError> {
     admin.manager.require_format(FEED_VERSION).await?;
-    let mut consumers = all(admin.buckets.client()).await?;
+    let mut consumers = all(admin.access.buckets.client()).await?;
     if let Some(name) = bucket.map(bucket_name).transpose()? {
         consumers.retain(|(_, consumer)| consumer.bucket_name == name);
         if consumers.is_empty() {
-            admin.buckets.require(&name).await?;
+            admin.access.buckets.require(&name).await?;
         }
     }
     Ok(consumers)

@@ -7,15 +7,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_admin_api::peer::{CommandError, Console, NO_RESPONSE, RESPONSE_TIMEOUT, console_of};
+use cairn_admin_api::status::{ClusterStatus, NodeState, NodeStatus};
+use cairn_status::monitor::Monitor;
 use futures::{StreamExt, stream};
 use http::{Request, StatusCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
-
-use crate::model::status::{ClusterStatus, NodeState, NodeStatus};
-use crate::monitor::Monitor;
-use crate::peer::{CommandError, Console, NO_RESPONSE, RESPONSE_TIMEOUT, console_of};
 
 /// Timeout for the response of another process.
 pub(super) const PROCESS_TIMEOUT: Duration = Duration::from_secs(3);

@@ -2,8 +2,11 @@
 
 use std::sync::Arc;
 
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::status::ConsumerStatus;
 use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
 use cairn_client::{Buckets, QueryError, Schedule, WorkRecords};
+use cairn_status::inspect::feeds;
 use cairn_types::namespace::feed::ConsumerKind;
 use cairn_types::namespace::{Control, QUIET_VERSION, Refusal};
 use cairn_types::settings::DocumentKind;
@@ -12,9 +15,6 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::{Admin, backup, restore};
-use crate::inspect::feeds;
-use crate::model::error::ChangeError;
-use crate::model::status::ConsumerStatus;
 
 /// Path of the endpoint that takes a [`PromoteRequest`] and returns a [`Promotion`].
 pub const PROMOTE_PATH: &str = "/admin/v1/promote";

@@ -3,11 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use cairn_admin_api::ChangeError;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-
-use crate::model::error::ChangeError;
 
 /// Path of the endpoint that takes an [`IamCall`] and returns an [`IamOutput`].
 pub const PATH: &str = "/admin/v1/iam";

@@ -1,6 +1,7 @@
 //! `cairn admin import`. For identities, the command line reads the source, and sends one request for each. Buckets
 //! are read by the gateways.
 
+use cairn_admin_api::{ChangeError, printable};
 use cairn_import::control::{
     Action, ChangeRequest, Control, Imports, Plan, PlanRequest, StartRequest, StatusRequest,
     SurveyRequest,
@@ -11,8 +12,6 @@ use cairn_minio::mapping::MappingError;
 use cairn_types::namespace::IMPORT_VERSION;
 
 use super::Admin;
-use crate::model::error::ChangeError;
-use crate::model::printable;
 
 /// Path of the endpoint that takes a [`Step`] and returns its [`Outcome`].
 pub const IDENTITY_PATH: &str = "/admin/v1/import-identity";
@@ -41,33 +40,38 @@ pub const CHANGE_PATH: &str = "/admin/v1/change-import";
 /// Reason why the imports of a quiet store stand still.
 const QUIET: &str = "this store is quiet, so its imports make no passes: if it is now the real one, run `cairn admin promote`";
 
-impl From<ImportError> for ChangeError {
-    fn from(error: ImportError) -> Self {
-        let text = printable::line(&error.to_string());
-        match error {
-            ImportError::Refused(_) | ImportError::Archived => Self::Refused(text),
-            ImportError::Unavailable(_) | ImportError::Changed => Self::Unavailable(text),
-        }
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "`map_err` passes the error by value"
+)]
+fn change_error(error: ImportError) -> ChangeError {
+    let text = printable::line(&error.to_string());
+    match error {
+        ImportError::Refused(_) | ImportError::Archived => ChangeError::Refused(text),
+        ImportError::Unavailable(_) | ImportError::Changed => ChangeError::Unavailable(text),
     }
 }
 
 pub(crate) async fn plan(admin: &Admin, request: PlanRequest) -> Result<Plan, ChangeError> {
-    Ok(admin.outbound()?.imports.plan(request).await?)
+    let imports = &admin.outbound()?.imports;
+    imports.plan(request).await.map_err(change_error)
 }
 
 pub(crate) async fn survey(admin: &Admin, request: SurveyRequest) -> Result<Survey, ChangeError> {
     // Other roles may have no route to the source.
     admin.outbound()?;
-    Ok(Control::survey(request).await?)
+    Control::survey(request).await.map_err(change_error)
 }
 
 pub(crate) async fn start(admin: &Admin, request: StartRequest) -> Result<Imports, ChangeError> {
     admin.manager.require_format(IMPORT_VERSION).await?;
-    Ok(admin.outbound()?.imports.start(request).await?)
+    let imports = &admin.outbound()?.imports;
+    imports.start(request).await.map_err(change_error)
 }
 
 pub(crate) async fn status(admin: &Admin, request: StatusRequest) -> Result<Imports, ChangeError> {
-    let mut imports = admin.outbound()?.imports.status(request).await?;
+    let control = &admin.outbound()?.imports;
+    let mut imports = control.status(request).await.map_err(change_error)?;
     if admin.manager.topology.current().controls().is_quiet
         && !imports
             .buckets
@@ -87,15 +91,16 @@ pub(crate) async fn change(admin: &Admin, request: ChangeRequest) -> Result<Impo
     if needs_pass && admin.manager.layout().await?.controls().is_quiet {
         return Err(ChangeError::Refused(QUIET.to_owned()));
     }
-    Ok(admin.outbound()?.imports.change(request).await?)
+    let imports = &admin.outbound()?.imports;
+    imports.change(request).await.map_err(change_error)
 }
 
 pub(crate) async fn keys(admin: &Admin) -> Result<Vec<String>, ChangeError> {
-    Ok(import::active_keys(&*admin.users.directory().await?))
+    Ok(import::active_keys(&*admin.access.users.directory().await?))
 }
 
 pub(crate) async fn identity(admin: &Admin, step: Step) -> Result<Outcome, ChangeError> {
-    let outcome = import::apply(admin.users.service(), &step).await?;
+    let outcome = import::apply(admin.access.users.service(), &step).await?;
     if !step.is_dry_run && matches!(outcome, Outcome::Created | Outcome::Replaced) {
         tracing::info!(name = step.name, ?outcome, "imported an identity");
     }
@@ -103,7 +108,7 @@ pub(crate) async fn identity(admin: &Admin, step: Step) -> Result<Outcome, Chang
 }
 
 pub(crate) async fn finish(admin: &Admin) -> Result<(), ChangeError> {
-    import::finish(admin.users.service())
+    import::finish(admin.access.users.service())
         .await
         .map_err(|error| match error {
             MappingError::Identity(error) => error.into(),

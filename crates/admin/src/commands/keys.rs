@@ -5,6 +5,7 @@ pub mod reseal;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_admin_api::ChangeError;
 use cairn_keys::KeyError;
 use cairn_runtime::threads;
 use cairn_types::encryption::{ClusterKey, KeyVersion};
@@ -13,7 +14,6 @@ use cairn_types::namespace::ENCRYPTION_VERSION;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::model::error::ChangeError;
 
 /// Path of the endpoint that returns a [`Key`] for each cluster key.
 pub const LIST_PATH: &str = "/admin/v1/cluster-keys";
@@ -104,7 +104,7 @@ pub(crate) async fn change(admin: &Admin, request: KeyChange) -> Result<Key, Cha
     let action = request.action;
     if let (KeyAction::Create | KeyAction::Rotate, Some(master)) = (action, &admin.master_keys) {
         master.check(
-            admin.users.directory().await?.accounts(),
+            admin.access.users.directory().await?.accounts(),
             &keys.list().await?,
         )?;
     }

@@ -6,6 +6,8 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use cairn_access_admin::buckets::{bucket_name, public};
+use cairn_admin_api::ChangeError;
 use cairn_policy::grants::escape;
 use cairn_s3::new_key;
 use cairn_s3_client::{Object, Presigner};
@@ -15,8 +17,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{Admin, Outbound};
-use crate::buckets::{bucket_name, public};
-use crate::model::error::ChangeError;
 
 /// Path of the endpoint that takes a [`LinkRequest`] and returns a [`Link`]. It stores nothing.
 pub const PATH: &str = "/admin/v1/link";
@@ -73,7 +73,7 @@ pub(crate) async fn create(admin: &Admin, request: LinkRequest) -> Result<Link, 
     if !(1..=SECONDS_MAX).contains(&request.seconds) {
         return Err(ChangeError::refused("a link lasts from 1 s to 7 days"));
     }
-    admin.buckets.require(&bucket).await?;
+    admin.access.buckets.require(&bucket).await?;
     let object = Object::new(bucket.as_str(), &request.key);
     let bytes = match size_of_object(outbound, object).await {
         Err(ChangeError::NoSuch(_) | ChangeError::Refused(_)) if request.is_upload => None,
@@ -83,9 +83,13 @@ pub(crate) async fn create(admin: &Admin, request: LinkRequest) -> Result<Link, 
         new_key::check(&request.key).map_err(|error| ChangeError::refused(error.message()))?;
     }
     let lifetime = Duration::from_secs(request.seconds);
-    let now = admin.buckets.client().meta().clock().now();
+    let now = admin.access.buckets.client().meta().clock().now();
     let policy = policy(&bucket, &request);
-    let (keys, end) = admin.users.limited_root_keys(policy, lifetime).await?;
+    let (keys, end) = admin
+        .access
+        .users
+        .limited_root_keys(policy, lifetime)
+        .await?;
     let presigner = Presigner {
         keys: &keys,
         origin: request.endpoint.as_deref().unwrap_or(&outbound.s3_url),

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
+use cairn_admin_api::{ChangeError, peer};
 use cairn_runtime::trace::{self, OverrideError};
 use cairn_runtime::{Tasks, millis};
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
 use super::gather::{Identified, MissingProcess, gather, processes};
-use crate::model::error::ChangeError;
-use crate::peer;
 
 /// Path that takes a [`LevelRequest`], and returns the [`LogLevels`] of the cluster.
 pub const PATH: &str = "/admin/v1/log-level";
@@ -102,7 +101,7 @@ pub(crate) async fn run(
     let monitor = &admin.monitor;
     let own_name = monitor.own_name();
     let is_selected = |name: &str| request.process.as_ref().is_none_or(|one| one == name);
-    let mut nodes = processes(&monitor.check().await);
+    let mut nodes = processes(&monitor.status().await);
     nodes.retain(|node| is_selected(&node.name));
     let own_part = if is_selected(&own_name) {
         Some((own_name, own(Some(admin), &request.change, tasks)?))

@@ -4,17 +4,17 @@
 
 use std::collections::BTreeSet;
 
+use cairn_admin_api::ChangeError;
+use cairn_status::inspect::metadata::query::query_meta_nodes;
+use cairn_status::inspect::metadata::report::{GroupView, MetadataReport};
 use cairn_types::cluster::{ChosenVoters, MetaNode};
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::{MaintenanceMutation, WorkRecord};
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::inspect::metadata::query::query_meta_nodes;
-use crate::inspect::metadata::report::{GroupView, MetadataReport};
 use crate::manage::find::{find_group, find_meta};
 use crate::manage::timed_out;
-use crate::model::error::ChangeError;
 
 /// Path of the endpoint that takes a [`MoveGroup`].
 pub const PATH: &str = "/admin/v1/move-group";

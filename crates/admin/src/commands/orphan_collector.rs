@@ -1,10 +1,10 @@
 //! Switch of the orphan collector, for `cairn admin collector`.
 
+use cairn_admin_api::ChangeError;
 use cairn_types::namespace::Control;
 use serde::{Deserialize, Serialize};
 
 use super::{Admin, history};
-use crate::model::error::ChangeError;
 
 /// Path of the endpoint that returns the [`CollectorSwitch`].
 pub const PATH: &str = "/admin/v1/collector";

@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use cairn_admin_api::status::ClusterStatus;
+use cairn_admin_api::{ChangeError, json};
 use cairn_client::topology::Layout;
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::DiskId;
@@ -9,9 +11,6 @@ use serde::{Deserialize, Serialize};
 
 use super::Admin;
 use crate::manage::outlook::node_name;
-use crate::model::error::ChangeError;
-use crate::model::json;
-use crate::model::status::ClusterStatus;
 
 /// Path of the endpoint that returns a [`Placement`] for each placement group, in the order of their ids.
 pub const PATH: &str = "/admin/v1/placement-groups";
@@ -147,8 +146,10 @@ fn describe<'a>(
 
 #[cfg(test)]
 mod tests {
+    use cairn_admin_api::status::example;
+    use cairn_testkit::topology::large_topology;
+
     use super::*;
-    use crate::model::status::{example, large_topology};
 
     #[test]
     fn pages_list_each_of_22000_groups_once_and_stay_below_a_mebibyte() {

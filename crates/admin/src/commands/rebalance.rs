@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use cairn_admin_api::units::{Size, counted};
+use cairn_admin_api::{ChangeError, json};
 use cairn_census::placement::{balance, is_working};
 use cairn_census::reports::Obstacle;
 use cairn_client::topology::Layout;
@@ -12,9 +14,6 @@ use serde::{Deserialize, Serialize};
 
 use super::Admin;
 use crate::manage::outlook::{Move, Outlook, node_name};
-use crate::model::error::ChangeError;
-use crate::model::json;
-use crate::model::units::{Size, counted};
 
 /// Path of the endpoint that takes a [`RebalanceRequest`] and returns a [`Balance`].
 pub const PATH: &str = "/admin/v1/rebalance";

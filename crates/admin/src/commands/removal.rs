@@ -3,17 +3,17 @@
 //! A disk is marked as draining before its removal. The root group keeps that mark, so a removed disk that
 //! registers again takes no data until an operator cancels the drain.
 
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::units::counted;
+use cairn_status::inspect::metadata::query::query_meta_nodes;
 use cairn_types::namespace::MaintenanceMutation;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::inspect::metadata::query::query_meta_nodes;
 use crate::manage::find::disks_of;
 use crate::manage::nodes::check_majority_without;
 pub use crate::manage::removal::Removal;
 use crate::manage::removal::{NodesToRemove, check_unused};
-use crate::model::error::ChangeError;
-use crate::model::units::counted;
 
 /// Path of the endpoint that takes a [`DiskRemoval`] and returns a [`Removal`].
 pub const REMOVE_DISK_PATH: &str = "/admin/v1/remove-disk";

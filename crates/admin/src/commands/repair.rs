@@ -1,5 +1,6 @@
 //! `cairn admin repair`: shows the coordinator's report, and pauses or throttles its work.
 
+use cairn_admin_api::ChangeError;
 use cairn_census::RepairReport;
 use cairn_census::reports::REPAIR_RECORD;
 use cairn_client::WorkRecords;
@@ -7,7 +8,6 @@ use cairn_types::namespace::Control;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::model::error::ChangeError;
 
 /// Path of the endpoint that takes a [`RepairRequest`] and returns a [`RepairStatus`].
 pub const PATH: &str = "/admin/v1/repair";

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use cairn_access_admin::buckets::bucket_name;
+use cairn_admin_api::{ChangeError, printable};
 use cairn_client::Buckets;
 use cairn_replication::{ComparePage, CompareRequest, DestinationStatus, ReplicationError};
 use cairn_types::id::GroupId;
@@ -13,9 +15,6 @@ use serde::{Deserialize, Serialize};
 
 use super::Admin;
 use super::feeds::{self, Selection};
-use crate::buckets::bucket_name;
-use crate::model::error::ChangeError;
-use crate::model::printable;
 
 /// Path of the endpoint that takes a [`Selection`] and returns a list of [`BucketDestination`].
 pub const STATUS_PATH: &str = "/admin/v1/replication";
@@ -55,13 +54,11 @@ pub struct Resync {
     pub content: bool,
 }
 
-impl From<ReplicationError> for ChangeError {
-    fn from(error: ReplicationError) -> Self {
-        match error {
-            ReplicationError::NotFound(text) => Self::NoSuch(printable::line(&text)),
-            ReplicationError::Invalid(text) => Self::Refused(printable::line(&text)),
-            ReplicationError::Unavailable(text) => Self::Unavailable(printable::line(&text)),
-        }
+fn change_error(error: ReplicationError) -> ChangeError {
+    match error {
+        ReplicationError::NotFound(text) => ChangeError::NoSuch(printable::line(&text)),
+        ReplicationError::Invalid(text) => ChangeError::Refused(printable::line(&text)),
+        ReplicationError::Unavailable(text) => ChangeError::Unavailable(printable::line(&text)),
     }
 }
 
@@ -70,8 +67,8 @@ pub(crate) async fn status(
     selection: Selection,
 ) -> Result<Vec<BucketDestination>, ChangeError> {
     let consumers = feeds::select(admin, selection.bucket.as_deref()).await?;
-    let reads =
-        stream::iter(sources(&consumers)).map(|name| destinations(admin.buckets.client(), name));
+    let reads = stream::iter(sources(&consumers))
+        .map(|name| destinations(admin.access.buckets.client(), name));
     reads.buffered(CONCURRENCY).try_concat().await
 }
 
@@ -89,7 +86,9 @@ pub(crate) async fn resync(admin: &Admin, request: Resync) -> Result<Vec<String>
         downloads_copies: request.content,
     };
     let started =
-        cairn_replication::resync(admin.buckets.client(), &name, destination, options).await?;
+        cairn_replication::resync(admin.access.buckets.client(), &name, destination, options)
+            .await
+            .map_err(change_error)?;
     tracing::info!(bucket = request.bucket, destination, "started a resync");
     Ok(started)
 }
@@ -99,7 +98,8 @@ pub(crate) async fn compare(
     request: CompareRequest,
 ) -> Result<ComparePage, ChangeError> {
     admin.manager.require_format(FEED_VERSION).await?;
-    Ok(admin.outbound()?.replication.compare(&request).await?)
+    let replication = &admin.outbound()?.replication;
+    replication.compare(&request).await.map_err(change_error)
 }
 
 /// Returns the names of the buckets that are replicated.
@@ -119,7 +119,7 @@ pub(crate) async fn destinations(
 ) -> Result<Vec<BucketDestination>, ChangeError> {
     let all = match cairn_replication::status(buckets, &name).await {
         Err(ReplicationError::NotFound(_)) => Vec::new(),
-        result => result?,
+        result => result.map_err(change_error)?,
     };
     let with_bucket = |status| BucketDestination {
         bucket: name.to_string(),

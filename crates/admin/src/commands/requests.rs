@@ -6,17 +6,16 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use cairn_admin_api::{ChangeError, peer};
 use cairn_client::topology::Layout;
 pub use cairn_request_log::{Phase, StatusRange, TraceFilter, TracedRequest};
 use cairn_runtime::millis;
+use cairn_status::monitor::Monitor;
 use cairn_types::id::DiskId;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
 use super::gather::{Identified, MissingProcess, gather};
-use crate::model::error::ChangeError;
-use crate::monitor::Monitor;
-use crate::peer;
 
 pub use explanation::meaning;
 

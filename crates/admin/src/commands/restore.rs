@@ -1,12 +1,12 @@
 //! `cairn admin restore`: the progress of a restore of everything.
 
+use cairn_admin_api::ChangeError;
 use cairn_census::restore::RestoreState;
 use cairn_client::WorkRecords;
+use cairn_status::inspect::backup::restore::describe;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::inspect::backup::restore::describe;
-use crate::model::error::ChangeError;
 
 /// Path of the endpoint that returns the [`RestoreStatus`].
 pub const PATH: &str = "/admin/v1/restore";

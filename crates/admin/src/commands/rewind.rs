@@ -14,6 +14,9 @@ mod version;
 
 use std::time::Duration;
 
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::steps::{self, TimeLimit, Work};
+use cairn_admin_api::units::Time;
 use cairn_types::name::BucketName;
 use futures::future::{BoxFuture, join_all};
 
@@ -25,9 +28,6 @@ use self::messages::Upload;
 pub use self::messages::{Action, Change, Position, Rewind, Step, StepRequest, Totals};
 use self::version::Description;
 use crate::commands::Admin;
-use crate::model::error::ChangeError;
-use crate::model::units::Time;
-use crate::steps::{self, TimeLimit, Work};
 
 /// Path that runs one step of a rewind as the root user.
 pub const STEP_PATH: &str = "/admin/v1/rewind";
@@ -67,9 +67,9 @@ pub fn step<'a>(
 ) -> BoxFuture<'a, Result<Step, RewindError>> {
     Box::pin(async move {
         let StepRequest { rewind, position } = request;
-        let clock = admin.buckets.client().meta().clock();
+        let clock = admin.access.buckets.client().meta().clock();
         let name = BucketName::parse(&rewind.bucket).map_err(RewindError::refused)?;
-        let bucket = Bucket::open(&admin.buckets, caller, name, &rewind.prefix).await?;
+        let bucket = Bucket::open(&admin.access.buckets, caller, name, &rewind.prefix).await?;
         let is_first = position.is_none();
         let now_ms = clock.now().as_millis();
         let position = position.unwrap_or_else(|| Position::at_start(now_ms));

@@ -1,6 +1,9 @@
 //! `scrub`: progress of the verification of disks and metadata, and its controls.
 
+use cairn_admin_api::{ChangeError, json};
 use cairn_client::shards::DiskSummary;
+use cairn_status::inspect::metadata::query::query_meta_nodes;
+use cairn_status::inspect::metadata::scrub::{self, MetaScrub};
 use cairn_types::cluster::{DiskHealth, StorageNode};
 use cairn_types::id::DiskId;
 use cairn_types::namespace::Control;
@@ -9,11 +12,6 @@ use futures::future::{join, join_all};
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::inspect::metadata::query::query_meta_nodes;
-use crate::inspect::metadata::scrub;
-pub use crate::inspect::metadata::scrub::MetaScrub;
-use crate::model::error::ChangeError;
-use crate::model::json;
 
 /// Path of the endpoint that returns the [`ScrubStatus`].
 pub const STATUS_PATH: &str = "/admin/v1/scrub";

@@ -1,8 +1,10 @@
 //! `cairn admin storage-class`: shows and changes the targets of the storage classes.
 
+use cairn_admin_api::ChangeError;
 use cairn_census::storage_classes::{MappingError, map_to_pool, map_to_tier, unmap};
 use cairn_client::reports::ProcessReport;
 use cairn_client::topology::Layout;
+use cairn_status::inspect::processes::tiers::missing_tier;
 use cairn_types::cluster::Profile;
 use cairn_types::id::PoolId;
 use cairn_types::namespace::LIFECYCLE_VERSION;
@@ -10,9 +12,7 @@ use cairn_types::storage_class::{StorageClass, parse_disk_class};
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::inspect::processes::tiers::missing_tier;
 use crate::manage::ClusterManager;
-use crate::model::error::ChangeError;
 
 /// Path of the endpoint that returns a [`ClassMapping`] for each storage class.
 pub const LIST_PATH: &str = "/admin/v1/storage-classes";
@@ -90,7 +90,9 @@ pub(crate) async fn map(admin: &Admin, request: ClassChange) -> Result<ClassMapp
             let profile = parse_profile(profile)?;
             // The mapping refuses an invalid name.
             let disk_class = parse_disk_class(disk_class).unwrap_or(disk_class);
-            map_to_pool(meta, topology, shards, class, profile, disk_class).await?;
+            map_to_pool(meta, topology, shards, class, profile, disk_class)
+                .await
+                .map_err(change_error)?;
         }
         Some(Target::Tier(tier)) => {
             if meta_nodes.is_empty() {
@@ -101,9 +103,9 @@ pub(crate) async fn map(admin: &Admin, request: ClassChange) -> Result<ClassMapp
             if let Some(reason) = missing_tier(&manager.topology.current(), tier, &meta_nodes) {
                 return Err(ChangeError::Refused(reason));
             }
-            map_to_tier(meta, class, tier).await?;
+            map_to_tier(meta, class, tier).await.map_err(change_error)?;
         }
-        None => unmap(meta, class).await?,
+        None => unmap(meta, class).await.map_err(change_error)?,
     }
     tracing::info!(class = class.name(), to = ?request.target, "mapped a storage class");
     let layout = manager.layout().await.map_err(|_| {
@@ -161,17 +163,15 @@ fn parse_profile(typed: &str) -> Result<Profile, ChangeError> {
     })
 }
 
-impl From<MappingError> for ChangeError {
-    fn from(error: MappingError) -> Self {
-        match error {
-            MappingError::Invalid(reason) => Self::Refused(reason.to_string()),
-            // A mapping has several steps, so a failed one may follow others that had their effect.
-            MappingError::Read(_) | MappingError::Change(_) | MappingError::Conflicts(_) => {
-                let cause = cairn_runtime::error_chain(&error);
-                Self::Incomplete(format!(
-                    "the change is not complete ({cause}): repeat the command"
-                ))
-            }
+fn change_error(error: MappingError) -> ChangeError {
+    match error {
+        MappingError::Invalid(reason) => ChangeError::Refused(reason.to_string()),
+        // A mapping has several steps, so a failed one may follow others that had their effect.
+        MappingError::Read(_) | MappingError::Change(_) | MappingError::Conflicts(_) => {
+            let cause = cairn_runtime::error_chain(&error);
+            ChangeError::Incomplete(format!(
+                "the change is not complete ({cause}): repeat the command"
+            ))
         }
     }
 }

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
+use cairn_admin_api::{ChangeError, peer};
 use cairn_request_log::BUSIEST_WINDOW_MAX;
 pub use cairn_request_log::{Busiest, Busy, Usage};
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
 use super::gather::{Identified, MissingProcess, gather};
-use crate::model::error::ChangeError;
-use crate::peer;
 
 /// Path that takes a [`Window`], and returns the [`Top`] of the cluster. It changes nothing.
 pub const PATH: &str = "/admin/v1/top";

@@ -8,8 +8,10 @@ mod relay;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_admin_api::{ChangeError, NEEDS_GATEWAY};
 use cairn_request_log::{Recorder, Subscription, TraceFilter};
 use cairn_runtime::timer_now;
+use cairn_status::monitor::Monitor;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
@@ -18,8 +20,6 @@ use tokio::time::{Instant, timeout_at};
 use super::Admin;
 use super::gather::MissingProcess;
 use super::requests::GatewayRequest;
-use crate::model::error::{ChangeError, NEEDS_GATEWAY};
-use crate::monitor::Monitor;
 
 /// Path that takes a [`TraceFilter`], and returns one [`TraceEvent`] per line until the client leaves.
 pub const PATH: &str = "/admin/v1/trace";

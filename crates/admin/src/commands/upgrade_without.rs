@@ -1,11 +1,11 @@
 //! `cairn admin upgrade-without`: lets the next metadata format become active although a storage node is
 //! down.
 
+use cairn_admin_api::ChangeError;
 use cairn_types::cluster::StorageNode;
 
 use super::Admin;
-use crate::model::ChangeResult;
-use crate::model::error::ChangeError;
+use crate::manage::ChangeResult;
 
 /// Makes the metadata nodes stop waiting for the storage node with this name or id.
 ///

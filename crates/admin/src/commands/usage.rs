@@ -1,15 +1,14 @@
 //! `cairn admin capacity` and `cairn admin bucket usage`: the use of disks and buckets over time, with a forecast.
 
+use cairn_access_admin::buckets::{QuotaLimits, bucket_name};
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::status::{ClusterStatus, DiskStatus};
+use cairn_status::monitor::history::{self, Capacity, MetaCapacity, Sample, classes_of};
+use cairn_status::monitor::trend::Trend;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::buckets::{QuotaLimits, bucket_name};
-use crate::model::error::ChangeError;
-use crate::model::status::{ClusterStatus, DiskStatus};
-use crate::monitor::history::{self, Sample, classes_of};
-pub use crate::monitor::history::{Capacity, MetaCapacity};
-pub use crate::monitor::trend::{Forecast, Point, Trend};
 
 /// Path of the endpoint that returns a [`Capacity`] for each class of disks.
 pub const CAPACITY_PATH: &str = "/admin/v1/capacity";
@@ -108,10 +107,11 @@ pub fn bucket(
     Box::pin(async move {
         let meta = &admin.manager.meta;
         let found = admin
+            .access
             .buckets
             .require(&bucket_name(&request.bucket)?)
             .await?;
-        let counting = admin.buckets.client().counters(&found.bucket);
+        let counting = admin.access.buckets.client().counters(&found.bucket);
         let (counters, samples) = futures::join!(counting, history::read(meta));
         let counters = counters?;
         let quota = found.settings.quota;

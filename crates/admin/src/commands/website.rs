@@ -3,6 +3,8 @@
 mod files;
 mod settings;
 
+use cairn_access_admin::buckets::{ATTEMPTS, bucket_name, keeps_changing};
+use cairn_admin_api::ChangeError;
 use cairn_client::settings::BucketWithSettings;
 use cairn_s3::website::Website;
 use cairn_s3_client::Object;
@@ -15,8 +17,6 @@ pub(crate) use self::files::upload;
 pub use self::files::{FILE_LEN_MAX, FileHead, UPLOAD_PATH};
 use self::settings::SiteSettings;
 use super::{Admin, Outbound};
-use crate::buckets::{ATTEMPTS, bucket_name, keeps_changing};
-use crate::model::error::ChangeError;
 
 /// Path of the endpoint that takes a [`Publication`] and returns a [`Site`].
 pub const PUBLISH_PATH: &str = "/admin/v1/publish";
@@ -98,11 +98,11 @@ pub(crate) async fn publish(admin: &Admin, request: Publication) -> Result<Site,
     let url = url.ok_or_else(|| ChangeError::refused(NO_LISTENER))?;
     for _ in 0..ATTEMPTS {
         let current = if request.is_dry_run {
-            admin.buckets.find(&name).await?
+            admin.access.buckets.find(&name).await?
         } else {
-            Some(admin.buckets.require(&name).await?)
+            Some(admin.access.buckets.require(&name).await?)
         };
-        let initial = BucketSettings::from(admin.buckets.initial_settings());
+        let initial = BucketSettings::from(admin.access.buckets.initial_settings());
         let stored = current.as_ref().map_or(&initial, |read| &read.settings);
         let settings = SiteSettings::read(&name, stored)?;
         let mut pages = settings.pages(&request)?;
@@ -118,7 +118,7 @@ pub(crate) async fn publish(admin: &Admin, request: Publication) -> Result<Site,
         }
         let objects = object_count(admin, current.as_ref()).await?;
         if let Some(current) = current.as_ref().filter(|_| !request.is_dry_run) {
-            if !admin.buckets.store(current, &changes).await? {
+            if !admin.access.buckets.store(current, &changes).await? {
                 continue;
             }
             tracing::info!(bucket = request.bucket, "published a website");
@@ -145,10 +145,10 @@ pub(crate) async fn unpublish(
 ) -> Result<Withdrawn, ChangeError> {
     let name = bucket_name(&request.bucket)?;
     for _ in 0..ATTEMPTS {
-        let current = admin.buckets.require(&name).await?;
+        let current = admin.access.buckets.require(&name).await?;
         let settings = SiteSettings::read(&name, &current.settings)?;
         let closing = settings.closing()?;
-        if admin.buckets.store(&current, &closing).await? {
+        if admin.access.buckets.store(&current, &closing).await? {
             let changed = !closing.is_empty();
             tracing::info!(bucket = request.bucket, changed, "withdrew a website");
             return Ok(Withdrawn {
@@ -167,7 +167,15 @@ async fn object_count(
     current: Option<&BucketWithSettings>,
 ) -> Result<u64, ChangeError> {
     Ok(match current {
-        Some(read) => admin.buckets.client().counters(&read.bucket).await?.objects,
+        Some(read) => {
+            admin
+                .access
+                .buckets
+                .client()
+                .counters(&read.bucket)
+                .await?
+                .objects
+        }
         None => 0,
     })
 }

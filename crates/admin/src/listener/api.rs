@@ -4,30 +4,32 @@
 //! SHA-256 of the body: `POST /admin/v1/add-node?sha256=<64 hexadecimal digits>`.
 
 use bytes::Bytes;
+use cairn_access_admin::users::Subject::{Account, User};
+use cairn_access_admin::users::UserChangeResult;
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::backup::POINTS_PATH;
+use cairn_admin_api::bodies::{ErrorResponse, json_of, read};
+use cairn_admin_api::peer::PING;
+use cairn_provisioning::api::{self as provision, ProvisionCall};
 use cairn_runtime::disk_sleep;
 use futures::future::BoxFuture;
 use http::{Method, Request};
 use hyper::body::Incoming;
 use serde::{Deserialize, Serialize};
 
-use super::messages::{BODY_LIMIT, ErrorResponse, admit, json_of, read, read_signed_body};
+use super::messages::{BODY_LIMIT, admit, read_signed_body};
 use super::stop::{self, StopCall};
 use super::users::{self, Change};
 use crate::commands::census::{self, outlook, strays};
 use crate::commands::feeds::{self, cursor, limits};
 use crate::commands::keys::{self, reseal};
-use crate::commands::provision::{self, ProvisionCall};
 use crate::commands::{
     Admin, access, accounts, activity, add_groups, alerting, backup, bucket_deletion, clock,
     convert, disks, drain, events, explain, history, iam, import, links, log_level, move_group,
     orphan_collector, partial_restore, placement, quotas, rebalance, removal, repair, replication,
     requests, restore, rewind, scrub, storage_classes, top, upgrade_without, usage, website,
 };
-use crate::model::ChangeResult;
-use crate::model::error::ChangeError;
-use crate::peer::PING;
-use crate::users::Subject::{Account, User};
-use crate::users::UserChangeResult;
+use crate::manage::ChangeResult;
 
 /// Path that returns the `ClusterStatus`.
 pub const STATUS: &str = "/admin/v1/status";
@@ -119,7 +121,7 @@ trait Output {
     fn into_json(self) -> String;
 }
 
-/// Output that is JSON already, because its type belongs to a higher crate.
+/// Output that is JSON already.
 struct JsonText(String);
 
 impl<T: Serialize> Output for T {
@@ -193,14 +195,14 @@ endpoints! {
     GET, 0 {
         Ping = PING => async { Ok::<_, ChangeError>(serde_json::Map::new()) },
         Status = STATUS => async { Ok::<_, ChangeError>(admin.monitor.status().await) },
-        Buckets = BUCKETS => admin.buckets.list(),
-        Users = users::USERS => admin.users.list(),
+        Buckets = BUCKETS => admin.access.buckets.list(),
+        Users = users::USERS => admin.access.users.list(),
         ImportedKeys = import::KEYS_PATH => import::keys(admin),
         Accounts = accounts::LIST_PATH => accounts::list(admin),
         Activity = activity::PATH => activity::show(admin),
         Alerts = alerting::PATH => alerting::show(admin),
         Backup = backup::STATUS_PATH => backup::show(admin),
-        Barrier = provision::BARRIER_PATH => provision::barrier(admin),
+        Barrier = provision::BARRIER_PATH => identity_barrier(admin),
         Capacity = usage::CAPACITY_PATH => usage::capacity(admin),
         Clock = clock::PATH => clock::show(admin),
         ClusterKeys = keys::LIST_PATH => keys::list(admin),
@@ -217,7 +219,7 @@ endpoints! {
         RemoveNode = REMOVE_NODE => change_cluster(admin.manager.remove_node(&node(body)?)),
         UpgradeWithout = UPGRADE_WITHOUT => change_cluster(upgrade_without::run(admin, &node(body)?)),
         TransferLeader = TRANSFER_LEADER => change_cluster(transfer_leader(admin, read(body)?)),
-        EditQuota = EDIT_QUOTA => admin.buckets.edit_quota(&read(body)?),
+        EditQuota = EDIT_QUOTA => admin.access.buckets.edit_quota(&read(body)?),
         PlacementPage = placement::PAGE_PATH => placement::page(admin, read(body)?),
         TestAlerts = alerting::TEST_PATH => alerting::test(admin),
         Requests = requests::PATH => requests::show(admin, read(body)?),
@@ -239,9 +241,9 @@ endpoints! {
     }
     POST, UPKEEP_BODY_LIMIT {
         RequestBackup = backup::REQUEST_PATH => backup::request(admin, read(body)?),
-        BackupPoints = backup::POINTS_PATH => backup::points(admin, read(body)?),
-        BrowseBackup = partial_restore::LIST_PATH => partial_restore::list(admin, read(body)?),
-        RestoreFromBackup = partial_restore::STEP_PATH => partial_restore::step(admin, read(body)?),
+        BackupPoints = POINTS_PATH => backup::points(admin, read(body)?),
+        BrowseBackup = cairn_admin_api::partial_restore::LIST_PATH => partial_restore::list(admin, read(body)?),
+        RestoreFromBackup = cairn_admin_api::partial_restore::STEP_PATH => partial_restore::step(admin, read(body)?),
         SwitchCollector = orphan_collector::SWITCH_PATH => orphan_collector::switch(admin, read(body)?),
         Promote = history::PROMOTE_PATH => history::promote(admin, read(body)?),
         AcceptPlace = history::ACCEPT_PLACE_PATH => history::accept_place(admin, read(body)?),
@@ -348,8 +350,12 @@ async fn call_provisioning(
     call: ProvisionCall,
     body: &[u8],
 ) -> Result<JsonText, ErrorResponse> {
-    let json = (admin.provision_handler)(admin, call, body).await?;
-    Ok(JsonText(json))
+    Ok(JsonText(provision::serve(&admin.access, call, body).await?))
+}
+
+async fn identity_barrier(admin: &Admin) -> Result<(), ChangeError> {
+    admin.access.users.barrier().await;
+    Ok(())
 }
 
 async fn transfer_leader(admin: &Admin, to: LeaderTransfer) -> Result<ChangeResult, ChangeError> {

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_admin_api::peer::PING;
 use cairn_request_log::{AuditLog, LOGGED_PARAMETERS, RequestRecord};
 use cairn_runtime::{Mutex, SharedClock, SystemClock};
 use cairn_types::console_paths::CONTROLS_PREFIX;
@@ -14,7 +15,6 @@ use serde_json::{Map, Value};
 
 use crate::commands::iam::{self, IamCall};
 use crate::commands::website;
-use crate::peer::PING;
 
 /// Maximum length of a body whose fields are recorded, in bytes.
 const PARAMETERS_LEN_MAX: usize = 32 * 1024;

@@ -226,13 +226,13 @@ fn close_after<B>(response: &mut Response<B>) {
 
 #[cfg(test)]
 mod tests {
+    use cairn_admin_api::status::Readiness;
     use cairn_runtime::Metrics;
     use futures::future::{self, BoxFuture};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
     use crate::listener::Pages;
-    use crate::model::status::Readiness;
 
     /// Pages that add a permit for each request, and never respond to `/slow`.
     impl Pages for Semaphore {

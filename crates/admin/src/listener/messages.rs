@@ -3,27 +3,23 @@
 use std::error::Error;
 
 use bytes::Bytes;
+use cairn_admin_api::bodies::{ErrorResponse, read};
+use cairn_admin_api::peer::{gzip, signed_query};
 use cairn_runtime::threads;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::audit;
 use crate::commands::Authenticate;
-use crate::model::error::ChangeError;
-use crate::peer::{gzip, signed_query};
 
 /// Maximum length of a request body in bytes.
 pub(super) const BODY_LIMIT: usize = 4096;
 
 /// Length in bytes above which a response is compressed, if the client accepts that.
 const PLAIN_LEN_MAX: usize = 256 * 1024;
-
-/// Status and body of an error response.
-pub type ErrorResponse = (StatusCode, String);
 
 /// Checks the method and the signature of a request. HEAD counts as GET.
 pub(super) fn admit(
@@ -117,32 +113,6 @@ pub(super) fn too_long(limit: usize) -> ErrorResponse {
     (StatusCode::PAYLOAD_TOO_LARGE, reason)
 }
 
-/// Parses the JSON body of a request.
-///
-/// # Errors
-/// A response with the status 400.
-pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorResponse> {
-    serde_json::from_slice(body).map_err(|error| {
-        let reason = format!("invalid body: {error}");
-        (StatusCode::BAD_REQUEST, reason)
-    })
-}
-
-/// Returns the HTTP status with which the admin API reports an error.
-pub fn status_of(error: &ChangeError) -> StatusCode {
-    match error {
-        ChangeError::NoSuch(_) => StatusCode::NOT_FOUND,
-        ChangeError::Refused(_) => StatusCode::CONFLICT,
-        ChangeError::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
-        ChangeError::Incomplete(_) => StatusCode::GATEWAY_TIMEOUT,
-    }
-}
-
-/// Returns the indented JSON with which the admin API reports a result.
-pub fn json_of(done: &impl Serialize) -> String {
-    serde_json::to_string_pretty(done).expect("a report has only strings for keys")
-}
-
 /// Creates a response in plain text.
 pub fn text(status: StatusCode, body: impl Into<Bytes>) -> Response<Full<Bytes>> {
     with_type(status, "text/plain; charset=utf-8", body)
@@ -168,14 +138,10 @@ pub(super) fn with_type(
     response
 }
 
-impl From<ChangeError> for ErrorResponse {
-    fn from(error: ChangeError) -> Self {
-        (status_of(&error), error.to_string())
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use cairn_admin_api::bodies::json_of;
+    use cairn_admin_api::status::{DiskStatus, FindingKind, example};
     use cairn_types::id::DiskId;
     use hyper::server::conn::http1;
     use hyper::service::service_fn;
@@ -183,7 +149,6 @@ mod tests {
     use sha2::{Digest, Sha256};
 
     use super::*;
-    use crate::model::status::{DiskStatus, FindingKind, example};
 
     #[tokio::test]
     async fn client_accepts_and_decodes_a_compressed_reply_over_a_socket() {
@@ -205,7 +170,7 @@ mod tests {
                 .await
         };
 
-        let reading = crate::peer::check_ready(socket.local_addr().unwrap());
+        let reading = cairn_admin_api::peer::check_ready(socket.local_addr().unwrap());
         let (body, _) = futures::join!(reading, serving);
 
         assert_eq!(body.unwrap(), json);

@@ -4,11 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_admin_api::bodies::{ErrorResponse, json_of, read};
 use http::{Method, Request};
 use hyper::body::Incoming;
 use serde::{Deserialize, Serialize};
 
-use super::messages::{BODY_LIMIT, ErrorResponse, admit, json_of, read, read_signed_body};
+use super::messages::{BODY_LIMIT, admit, read_signed_body};
 use crate::commands::Authenticate;
 
 /// Path that returns the `StopStatus`.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_admin_api::bodies::ErrorResponse;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use http::{HeaderValue, Request, Response, StatusCode, header};
@@ -11,7 +12,7 @@ use hyper::body::{Frame, Incoming};
 
 use super::AdminListener;
 use super::api::Reach;
-use super::messages::{ErrorResponse, read_change, response, with_type};
+use super::messages::{read_change, response, with_type};
 use super::pages::{PageBody, page_body};
 use crate::commands::trace::{self, TraceEvent, Tracer};
 

@@ -1,11 +1,11 @@
 //! Admin API for users, accounts and access keys.
 
+use cairn_access_admin::users::{Subject, UserChangeResult};
+use cairn_admin_api::bodies::{ErrorResponse, read};
 use cairn_types::namespace::IDENTITY_VERSION;
 use serde::{Deserialize, Serialize};
 
-use super::messages::{ErrorResponse, read};
-use crate::commands::{Admin, accounts};
-use crate::users::{Subject, UserChangeResult};
+use crate::commands::Admin;
 
 /// Path that lists the users.
 pub const USERS: &str = "/admin/v1/users";
@@ -64,7 +64,7 @@ impl Change {
         admin: &Admin,
         body: &[u8],
     ) -> Result<UserChangeResult, ErrorResponse> {
-        let users = &admin.users;
+        let users = &admin.access.users;
         let done = match self {
             Self::Add(subject) => {
                 if subject == Subject::Account {
@@ -74,7 +74,12 @@ impl Change {
             }
             Self::Edit(subject) => users.of(subject).edit(&read(body)?).await,
             Self::RemoveUser => users.remove(&read::<UserReference>(body)?.id).await,
-            Self::RemoveAccount => accounts::remove(admin, &read::<UserReference>(body)?.id).await,
+            Self::RemoveAccount => {
+                admin
+                    .access
+                    .remove_account(&read::<UserReference>(body)?.id)
+                    .await
+            }
             Self::AddKey(subject) => users.of(subject).add_key(&read(body)?).await,
             Self::RemoveKey => {
                 let KeyReference { access_key } = read(body)?;

@@ -2,15 +2,15 @@
 
 use std::path::Path;
 
+use cairn_admin_api::ChangeError;
 use cairn_client::topology::Layout;
+use cairn_status::inspect::metadata::query::all_groups;
+use cairn_status::inspect::metadata::report::{MetaNodeReport, MetadataReport};
 use cairn_types::cluster::{MetaNode, StorageNode, Topology};
 use cairn_types::id::{DiskId, GroupId, NodeId};
 use tokio::time::timeout;
 
 use super::{ClusterManager, NODE_TIMEOUT};
-use crate::inspect::metadata::query::all_groups;
-use crate::inspect::metadata::report::{MetaNodeReport, MetadataReport};
-use crate::model::error::ChangeError;
 
 /// Fewest digits that stand for the id of a disk.
 const PREFIX_LEN_MIN: usize = 4;
@@ -254,11 +254,11 @@ fn unknown_node(text: &str, names: impl Iterator<Item = String>) -> ChangeError 
 
 #[cfg(test)]
 mod tests {
+    use cairn_status::inspect::metadata::report::example::report;
     use cairn_types::cluster::{Disk, Location};
     use cairn_types::id::{ClusterId, Epoch, PoolId};
 
     use super::*;
-    use crate::inspect::metadata::report::tests::report;
 
     fn topology() -> Topology {
         let meta = |id, name: &str| MetaNode {

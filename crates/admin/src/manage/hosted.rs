@@ -2,17 +2,29 @@
 
 use std::time::Duration;
 
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::backup::BackupCall;
 use cairn_client::meta::HostedKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::ClusterManager;
-use crate::model::error::ChangeError;
 
 /// Time for which a call waits for its reply. It is below the timeouts of the admin API's clients.
 const CALL_TIMEOUT: Duration = Duration::from_secs(40);
 
 impl ClusterManager {
+    /// Sends a request to the backup of everything, which serves it at most once.
+    ///
+    /// # Errors
+    /// `Incomplete` if the reply is lost, `Unavailable` during an election, or the error of the request itself.
+    pub(crate) async fn call_backup<T: DeserializeOwned>(
+        &self,
+        call: &BackupCall,
+    ) -> Result<T, ChangeError> {
+        self.call_hosted(HostedKind::FullBackup, call).await
+    }
+
     /// Sends a request to a service, which serves it at most once. The request travels as JSON, and so does its
     /// `Result<T, ChangeError>`.
     ///

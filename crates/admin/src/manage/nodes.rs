@@ -8,7 +8,10 @@
 
 use std::time::Duration;
 
+use cairn_admin_api::ChangeError;
 use cairn_client::topology::Layout;
+use cairn_status::inspect::metadata::query::{all_groups, chosen_voters, query_meta_nodes};
+use cairn_status::inspect::metadata::report::{GroupView, MetadataReport};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::RootMutation;
@@ -17,10 +20,7 @@ use tokio::time::sleep;
 use super::find::{NodeRecord, find, find_group, find_meta};
 use super::removal::NodesToRemove;
 use super::{ClusterManager, POLL_INTERVAL, timed_out};
-use crate::inspect::metadata::query::{all_groups, chosen_voters, query_meta_nodes};
-use crate::inspect::metadata::report::{GroupView, MetadataReport};
-use crate::model::ChangeResult;
-use crate::model::error::ChangeError;
+use crate::manage::ChangeResult;
 
 /// Timeout for transferring a leadership.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -257,8 +257,9 @@ fn check_successor(
 
 #[cfg(test)]
 mod tests {
+    use cairn_status::inspect::metadata::report::example::{GROUP, replica, report};
+
     use super::*;
-    use crate::inspect::metadata::report::tests::{GROUP, replica, report};
 
     fn three(states: [Option<&str>; 3]) -> MetadataReport {
         let nodes = (1..).zip(states).map(|(id, state)| {

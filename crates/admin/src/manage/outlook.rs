@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cairn_admin_api::ChangeError;
 use cairn_census::placement::{DiskUsage, PlannedMove, Usage};
 use cairn_census::reports::{CENSUS_RECORD, REPAIR_RECORD};
 use cairn_census::{Census, RepairReport};
@@ -14,7 +15,6 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::{ClusterManager, NODE_TIMEOUT};
-use crate::model::error::ChangeError;
 
 /// Topology with the use of space and the coordinator's last report.
 pub(crate) struct Outlook {

@@ -1,5 +1,6 @@
 //! Removal of storage nodes, and the mark that keeps data off a disk.
 
+use cairn_admin_api::ChangeError;
 use cairn_client::Reports;
 use cairn_client::reports::Role;
 use cairn_client::topology::Layout;
@@ -11,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use super::ClusterManager;
 use super::find::{NodeRecord, disks_of, find, storage_nodes};
 use super::outlook::groups_on;
-use crate::model::error::ChangeError;
 
 /// Result of a removal or of its check, in the format of `--json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

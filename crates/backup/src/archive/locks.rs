@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_admin::units::counted;
+use cairn_admin_api::units::counted;
 use cairn_meta::{FileVersions, LockSupport, VersionLock};
 use cairn_runtime::{Mutex, SharedClock, millis};
 use serde::{Deserialize, Serialize};

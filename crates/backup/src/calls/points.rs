@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use anyhow::Result;
-use cairn_admin::ChangeError;
-use cairn_admin::backup::{PointList, PointSummary, PointsRequest};
-use cairn_admin::units::objects_or_parts;
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::backup::{PointList, PointSummary, PointsRequest};
+use cairn_admin_api::units::objects_or_parts;
 
 use crate::archive::{Archive, Inventory, KnownSizes};
 use crate::error::Error;

@@ -1,7 +1,7 @@
 //! Choice between the histories of a cluster in the backup of its metadata. Does no I/O.
 
 use anyhow::{Result, bail};
-use cairn_admin::units::Time;
+use cairn_admin_api::units::Time;
 use cairn_meta::SavedHistory;
 
 /// Returns the history to restore from `saved`, which is in order. Without `wanted`, that is the last one, unless an

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use cairn_admin::units::Time;
+use cairn_admin_api::units::Time;
 use cairn_meta::BackupStore;
 use serde::{Deserialize, Serialize};
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use cairn_admin::ChangeError;
-use cairn_admin::partial_restore::{Plan, Restore};
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::partial_restore::{Plan, Restore};
 use cairn_client::QueryError;
 use cairn_engine::{Engine, ObjectMetadata};
 use cairn_policy::ownership::Ownership;

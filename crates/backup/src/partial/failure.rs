@@ -1,6 +1,6 @@
 //! Failures of a partial restore: those that concern one object, and those that end a step.
 
-use cairn_admin::ChangeError;
+use cairn_admin_api::ChangeError;
 use cairn_client::{MutateError, QueryError};
 use cairn_engine::StageError;
 use cairn_keys::KeyError;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use cairn_admin::ChangeError;
-use cairn_admin::partial_restore::{Position, Restore, Step};
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::partial_restore::{Position, Restore, Step};
 use cairn_runtime::{Mutex, SharedClock, Tasks};
 use futures::future::BoxFuture;
 use tokio::sync::watch;

@@ -3,8 +3,8 @@
 //! An object comes back as a new write. If all versions are requested, each missing one returns to its own place among
 //! the versions of the key, with its id and date. A present object is never hidden, and is lost only with consent.
 
-use cairn_admin::ChangeError;
-use cairn_admin::partial_restore::{Action, Plan, Restore};
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::partial_restore::{Action, Plan, Restore};
 use cairn_types::id::{Order, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::WriteCondition;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use cairn_admin::ChangeError;
-use cairn_admin::partial_restore::{ListRequest, ListedBucket, ListedFile, Listing};
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::partial_restore::{ListRequest, ListedBucket, ListedFile, Listing};
 use cairn_client::QueryError;
 use cairn_lifecycle::Configuration;
 use cairn_s3::xml::lifecycle::write_lifecycle;

@@ -3,8 +3,8 @@
 //! A setting is left out if it could delete or lock the restored objects, send them elsewhere, or open them to
 //! somebody who should not have them by now. A bucket under another name is a copy, and gets no access for others.
 
-use cairn_admin::ChangeError;
-use cairn_admin::partial_restore::Plan;
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::partial_restore::Plan;
 use cairn_client::MutateError;
 use cairn_identity::{Directory, Record, Role, User};
 use cairn_policy::policy::{Attachment, Policy};

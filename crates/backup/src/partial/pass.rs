@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use cairn_admin::ChangeError;
-use cairn_admin::partial_restore::{Action, Change, Position, Restore, Stage, Step};
-use cairn_admin::steps::{self, TimeLimit, Work};
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::partial_restore::{Action, Change, Position, Restore, Stage, Step};
+use cairn_admin_api::steps::{self, TimeLimit, Work};
 use futures::{FutureExt, StreamExt, stream};
 
 use super::copy::Copier;

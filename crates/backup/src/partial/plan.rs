@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use cairn_admin::ChangeError;
-use cairn_admin::partial_restore::{Cursor, Plan, Position, Restore, Step, Totals};
-use cairn_admin::units::Time;
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::partial_restore::{Cursor, Plan, Position, Restore, Step, Totals};
+use cairn_admin_api::units::Time;
 use cairn_import::{Job, Phase};
 use cairn_runtime::random;
 use cairn_s3::new_key;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_admin::ChangeError;
-use cairn_admin::partial_restore::Cursor;
-use cairn_admin::units::Time;
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::partial_restore::Cursor;
+use cairn_admin_api::units::Time;
 use cairn_types::account::CanonicalId;
 use cairn_types::id::{GroupId, VersionId};
 use cairn_types::name::{BucketName, ObjectKey};

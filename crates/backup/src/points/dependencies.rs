@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result};
-use cairn_admin::master_key::{ClusterKeyList, secret_counts};
 use cairn_client::{Accounts, Buckets, MetaClient};
 use cairn_crypto::KeyRing;
 use cairn_import::{Job, Phase};
+use cairn_master_key::{ClusterKeyList, secret_counts};
 use futures::TryStreamExt;
 
 use super::{Dependencies, Point};

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use cairn_admin::units::{Size, Time, counted, objects_or_parts};
+use cairn_admin_api::units::{Size, Time, counted, objects_or_parts};
 use cairn_census::history::Cause;
 use cairn_crypto::KeyRing;
 use cairn_meta::BackupStore;
@@ -249,7 +249,7 @@ pub(crate) fn lacking_imports(point: &Point) -> Option<String> {
     (!buckets.is_empty()).then(|| {
         format!(
             "lacks the objects that the import of {} had not copied yet",
-            cairn_admin::units::listed(&buckets)
+            cairn_admin_api::units::listed(&buckets)
         )
     })
 }

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use anyhow::{Context, Result, bail};
-use cairn_admin::units::Time;
+use cairn_admin_api::units::Time;
 
 use super::Point;
 use super::list::{Histories, History};

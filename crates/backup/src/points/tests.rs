@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_admin::units::Time;
+use cairn_admin_api::units::Time;
 use cairn_crypto::{KeyRing, MasterKey};
 use cairn_meta::BackupStore;
 use cairn_types::id::ClusterId;

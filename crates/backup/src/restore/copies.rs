@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use cairn_admin::units::Time;
+use cairn_admin_api::units::Time;
 use cairn_meta::{Restore, RestoreReport, RestoreTarget};
 
 /// Replicas that are intact, or can be salvaged without a loss.

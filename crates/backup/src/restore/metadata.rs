@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use cairn_admin::units::Time;
+use cairn_admin_api::units::Time;
 use cairn_meta::{BackupStore, Restore, RestoreTarget};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::ClusterId;

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
-use cairn_admin::units::Time;
+use cairn_admin_api::units::Time;
 use cairn_meta::RestoreTarget;
 use cairn_runtime::atomic_file;
 use futures::future::LocalBoxFuture;

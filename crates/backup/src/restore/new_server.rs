@@ -4,7 +4,7 @@
 use std::fs::File;
 
 use anyhow::{Result, ensure};
-use cairn_admin::units::{Time, objects_or_parts};
+use cairn_admin_api::units::{Time, objects_or_parts};
 use futures::future::LocalBoxFuture;
 
 use super::marker::Marker;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use cairn_admin::units::Time;
+use cairn_admin_api::units::Time;
 use cairn_meta::RestoreReport;
 use cairn_types::name::BucketName;
 use cairn_types::time::Timestamp;

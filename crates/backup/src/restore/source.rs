@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use cairn_admin::units::{Seconds, Size, Time, objects_or_parts};
+use cairn_admin_api::units::{Seconds, Size, Time, objects_or_parts};
 use cairn_census::restore::RestorePlan;
 use cairn_crypto::KeyRing;
 use cairn_meta::{BackupStore, RestoreTarget};

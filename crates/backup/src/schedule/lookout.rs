@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_admin::Medium;
-use cairn_admin::status::FullBackup;
-use cairn_admin::units::Time;
+use cairn_admin_api::Medium;
+use cairn_admin_api::status::FullBackup;
+use cairn_admin_api::units::Time;
 use cairn_crypto::KeyId;
 use cairn_runtime::{error_chain, polling, threads};
 use tokio::sync::{Mutex, watch};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_admin::status::{BackupActivity, FullBackup};
+use cairn_admin_api::status::{BackupActivity, FullBackup};
 use cairn_runtime::millis;
 
 use super::Site;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
-use cairn_admin::status::{BackupActivity, FullBackup};
-use cairn_admin::units::objects_or_parts;
+use cairn_admin_api::status::{BackupActivity, FullBackup};
+use cairn_admin_api::units::objects_or_parts;
 use cairn_census::history::History;
 use cairn_client::{Buckets, QueryError, WorkRecords};
 use cairn_runtime::{millis, polling, random};

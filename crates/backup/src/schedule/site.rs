@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use cairn_admin::status::FullBackup;
+use cairn_admin_api::status::FullBackup;
 use cairn_client::MetaClient;
 use cairn_crypto::KeyRing;
 use cairn_meta::BackupStore;

@@ -1,6 +1,6 @@
 //! The schedule on a running server.
 
-use cairn_admin::status::FullBackup;
+use cairn_admin_api::status::FullBackup;
 use cairn_crypto::{KeyRing, MasterKey};
 
 use crate::test_server::TestServer;

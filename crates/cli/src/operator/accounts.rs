@@ -1,11 +1,11 @@
 //! `cairn admin account`.
 
 use anyhow::Result;
+use cairn_access_admin::users::{Subject, Terms, UserEdit, UserSpec};
 use cairn_admin::accounts::{Account, LIST_PATH};
 use cairn_admin::listener::users::{
     ADD_ACCOUNT, ADD_ACCOUNT_KEY, EDIT_ACCOUNT, REMOVE_ACCOUNT, UserReference,
 };
-use cairn_admin::users::{Subject, Terms, UserEdit, UserSpec};
 use clap::Subcommand;
 
 use super::quotas::{self, QuotaArguments};

@@ -4,8 +4,8 @@ use std::fmt;
 
 use anyhow::Result;
 use cairn_admin::activity::{Activity, FailedRequest, LogLine, PATH, Reported};
-use cairn_admin::printable;
-use cairn_admin::units::{Size, Time, counted};
+use cairn_admin_api::printable;
+use cairn_admin_api::units::{Size, Time, counted};
 
 use super::requests::write_missing;
 use super::{Cli, request};

@@ -5,10 +5,10 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use cairn_admin::alerting::{AlertsReport, PATH, Severity, TEST_PATH};
-use cairn_admin::alerts::TestResult;
-use cairn_admin::printable;
-use cairn_admin::status::{ChannelStatus, ClusterStatus};
-use cairn_admin::units::Time;
+use cairn_admin_api::printable;
+use cairn_admin_api::status::{ChannelStatus, ClusterStatus};
+use cairn_admin_api::units::Time;
+use cairn_status::alerts::TestResult;
 use clap::Subcommand;
 
 use super::{Cli, exit_code, request};

@@ -8,9 +8,10 @@ use std::fmt;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use cairn_admin::backup::{Backup, BackupRequest, NO_BACKUP, REQUEST_PATH, STATUS_PATH};
-use cairn_admin::status::BackupActivity;
-use cairn_admin::units::{Size, Time, span};
+use cairn_admin::backup::{BackupRequest, REQUEST_PATH, STATUS_PATH};
+use cairn_admin_api::status::BackupActivity;
+use cairn_admin_api::units::{Size, Time, span};
+use cairn_status::inspect::backup::metadata::{Backup, NO_BACKUP};
 use clap::{Args, Subcommand};
 
 use super::progress::{Progress, Unit};

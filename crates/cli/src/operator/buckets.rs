@@ -9,14 +9,14 @@ use std::convert::Infallible;
 use std::fmt;
 
 use anyhow::{Result, ensure};
-use cairn_admin::buckets::{Bucket, QuotaEdit, ROOT_NAME};
+use cairn_access_admin::buckets::{Bucket, QuotaEdit, ROOT_NAME};
 use cairn_admin::feeds::limits::{EDIT_PATH, FeedEdit, FeedStatus};
 use cairn_admin::listener::api;
-use cairn_admin::provision::APPLY_PATH;
-use cairn_admin::units::{Seconds, Size, counted};
 use cairn_admin::usage::{BUCKET_PATH, BucketUsage, UsageRequest};
+use cairn_admin_api::units::{Seconds, Size, counted};
 use cairn_config::{Period, values};
 use cairn_provisioning::Provisioned;
+use cairn_provisioning::api::APPLY_PATH;
 use cairn_provisioning::declaration::Declaration;
 use cairn_provisioning::declaration::bucket::{BucketSpec, LockSpec, VersioningSpec};
 use cairn_runtime::text;

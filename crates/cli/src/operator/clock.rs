@@ -1,7 +1,8 @@
 //! `cairn admin clock`, which shows and confirms a step of the system clock.
 
 use anyhow::Result;
-use cairn_admin::clock::{CONFIRM_PATH, ClockReport, Confirmation, PATH};
+use cairn_admin::clock::{CONFIRM_PATH, Confirmation, PATH};
+use cairn_status::inspect::metadata::clock::ClockReport;
 use clap::Subcommand;
 
 use super::{Cli, request};

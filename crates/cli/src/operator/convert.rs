@@ -8,7 +8,7 @@ use cairn_admin::convert::{
     Amount, Conversion, ConversionState, ConvertAction, ConvertReport, ConvertRequest, LIST_PATH,
     PATH,
 };
-use cairn_admin::units::Size;
+use cairn_admin_api::units::Size;
 use clap::{ArgGroup, Args};
 
 use super::progress::{Progress, Unit};

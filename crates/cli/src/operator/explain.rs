@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use cairn_admin::explain::{ConditionKeys, Explanation, PATH, Question};
-use cairn_admin::printable;
+use cairn_admin_api::printable;
 use clap::Args;
 
 use super::{Cli, exit_code, request};

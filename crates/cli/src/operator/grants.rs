@@ -5,8 +5,10 @@ mod text;
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
-use cairn_admin::access::{GRANT_PATH, GrantSpec, LIST_PATH, REVOKE_PATH, Selection};
-use cairn_admin::grants::{Access, Grant, Granted, Level, PersonKind, Revoked, Right};
+use cairn_access_admin::grants::{
+    Access, Grant, GrantSpec, Granted, Level, PersonKind, Revoked, Right,
+};
+use cairn_admin::access::{GRANT_PATH, LIST_PATH, REVOKE_PATH, Selection};
 use clap::Args;
 use serde::Serialize;
 

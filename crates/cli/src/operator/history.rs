@@ -6,7 +6,7 @@ use anyhow::Result;
 use cairn_admin::history::{
     ACCEPT_PLACE_PATH, AcceptedPlace, PROMOTE_PATH, PlaceReference, PromoteRequest, Promotion,
 };
-use cairn_admin::units::{Time, counted};
+use cairn_admin_api::units::{Time, counted};
 
 use super::{Cli, request};
 use crate::text::Text;

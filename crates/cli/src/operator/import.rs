@@ -152,7 +152,7 @@ const fn is_left_out(item: &ReportItem) -> bool {
 
 impl Text for Report {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut line = |text: String| writeln!(f, "{}", cairn_admin::printable::line(&text));
+        let mut line = |text: String| writeln!(f, "{}", cairn_admin_api::printable::line(&text));
         let (left_out, imported): (Vec<_>, Vec<_>) =
             self.items.iter().partition(|item| is_left_out(item));
         for item in imported.iter().chain(&left_out) {

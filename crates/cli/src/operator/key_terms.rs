@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
-use cairn_admin::users::{Key, Terms, parse_expiry};
+use cairn_access_admin::users::{Key, Terms, parse_expiry};
 use cairn_config::values;
 use cairn_runtime::{SystemClock, text};
 use cairn_s3::date::format_iso8601_seconds;

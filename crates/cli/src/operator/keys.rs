@@ -8,7 +8,7 @@ use cairn_admin::keys::{
     CHANGE_PATH, Key, KeyAction, KeyChange, LIST_PATH, SAVE_MASTER_PATH, SaveMasterKeys,
     SavedMasterKeys,
 };
-use cairn_admin::units::{Time, counted};
+use cairn_admin_api::units::{Time, counted};
 use cairn_types::key_names::IDENTITY_KEY;
 use clap::{Args, Subcommand};
 use serde::Serialize;

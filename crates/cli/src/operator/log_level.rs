@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 use cairn_admin::log_level::{LevelChange, LevelRequest, LogLevels, PATH};
-use cairn_admin::units::span;
+use cairn_admin_api::units::span;
 use cairn_config::Period;
 use cairn_runtime::trace::{OVERRIDE_DURATION_MAX, OverrideError};
 use cairn_runtime::{log_filter, millis};

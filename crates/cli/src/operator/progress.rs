@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
-use cairn_admin::printable;
-use cairn_admin::units::{Seconds, Size};
+use cairn_admin_api::printable;
+use cairn_admin_api::units::{Seconds, Size};
 use cairn_census::reports::Obstacle;
 
 use super::report_line;

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
-use cairn_admin::peer::CommandError;
-use cairn_admin::provision::{APPLY_PATH, APPLY_USER_PATH, BARRIER_PATH, CHECK_PATH};
+use cairn_admin_api::peer::CommandError;
+use cairn_provisioning::api::{APPLY_PATH, APPLY_USER_PATH, BARRIER_PATH, CHECK_PATH};
 use cairn_provisioning::declaration::Declaration;
 use cairn_provisioning::{Plan, Provisioned};
 use cairn_s3::dialect::Dialect;

@@ -3,10 +3,10 @@
 use std::num::NonZeroU32;
 
 use anyhow::Result;
-use cairn_admin::buckets::{Limit, LimitsEdit, QuotaLimits};
+use cairn_access_admin::buckets::{Limit, LimitsEdit, QuotaLimits};
+use cairn_access_admin::users::Subject;
 use cairn_admin::quotas::{EDIT_PATH, OwnerQuota, OwnerQuotaEdit};
-use cairn_admin::units::{Size, counted};
-use cairn_admin::users::Subject;
+use cairn_admin_api::units::{Size, counted};
 use cairn_config::values::{self, Parsed, quota_limit, rate_limit};
 use cairn_runtime::text;
 use clap::Args;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use cairn_admin::drain::Move;
 use cairn_admin::rebalance::{self, Balance, RebalanceRequest, WeightChange};
-use cairn_admin::units::Size;
+use cairn_admin_api::units::Size;
 use cairn_runtime::SystemClock;
 use cairn_types::cluster::DiskCondition;
 use clap::{Args, ValueEnum};

@@ -6,8 +6,8 @@ use anyhow::Result;
 use cairn_admin::census::Scope;
 use cairn_admin::listener::api;
 use cairn_admin::repair::{self, RepairRequest, RepairStatus};
-use cairn_admin::status::{ClusterStatus, FindingKind};
-use cairn_admin::units::Size;
+use cairn_admin_api::status::{ClusterStatus, FindingKind};
+use cairn_admin_api::units::Size;
 use clap::{Args, Subcommand};
 
 use super::census::count::{Count, CountState};

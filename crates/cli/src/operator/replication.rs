@@ -6,10 +6,10 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use cairn_admin::feeds::Selection;
-use cairn_admin::peer::CommandError;
-use cairn_admin::printable;
 use cairn_admin::replication::{BucketDestination, COMPARE_PATH, RESYNC_PATH, Resync, STATUS_PATH};
-use cairn_admin::units::{Seconds, Size, counted};
+use cairn_admin_api::peer::CommandError;
+use cairn_admin_api::printable;
+use cairn_admin_api::units::{Seconds, Size, counted};
 use cairn_replication::{ComparePage, CompareRequest, Difference, Omission};
 use clap::{Args, Subcommand};
 use serde::Serialize;

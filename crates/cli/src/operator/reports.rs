@@ -1,10 +1,12 @@
 //! `cairn admin capacity` and `placement-groups`.
 
 use anyhow::Result;
-use cairn_admin::peer::CommandError;
 use cairn_admin::placement::{self, Member, Placement, PlacementPage};
-use cairn_admin::units::{Roughly, Size, Time, counted, span};
-use cairn_admin::usage::{CAPACITY_PATH, Capacity, MetaCapacity, Trend};
+use cairn_admin::usage::CAPACITY_PATH;
+use cairn_admin_api::peer::CommandError;
+use cairn_admin_api::units::{Roughly, Size, Time, counted, span};
+use cairn_status::monitor::history::{Capacity, MetaCapacity};
+use cairn_status::monitor::trend::Trend;
 use cairn_types::storage_class::disk_class_name;
 use http::StatusCode;
 

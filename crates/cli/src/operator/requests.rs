@@ -4,11 +4,12 @@ use std::fmt;
 use std::net::IpAddr;
 
 use anyhow::{Result, bail};
+use cairn_admin::MissingProcess;
 use cairn_admin::requests::{
     GatewayRequest, KeptRequests, PATH, RequestSearch, StatusRange, TraceFilter, meaning,
 };
-use cairn_admin::units::{Micros, Size, Time, counted};
-use cairn_admin::{MissingProcess, printable};
+use cairn_admin_api::printable;
+use cairn_admin_api::units::{Micros, Size, Time, counted};
 use cairn_config::Period;
 use cairn_runtime::{millis, text};
 use clap::Args;

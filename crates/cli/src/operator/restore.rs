@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use cairn_admin::restore::{PATH, RestoreStatus};
-use cairn_admin::units::{Seconds, Size, Time, objects_or_parts};
+use cairn_admin_api::units::{Seconds, Size, Time, objects_or_parts};
 
 use super::progress::{Progress, Unit};
 use super::wait::{WaitArguments, outlast_election};

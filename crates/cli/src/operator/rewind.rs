@@ -4,10 +4,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_admin::peer::CommandError;
-use cairn_admin::printable;
 use cairn_admin::rewind::{Action, Change, Position, Rewind, STEP_PATH, Step, StepRequest, Totals};
-use cairn_admin::units::{Size, Time};
+use cairn_admin_api::peer::CommandError;
+use cairn_admin_api::printable;
+use cairn_admin_api::units::{Size, Time};
 use cairn_config::Period;
 use cairn_runtime::{SystemClock, millis};
 use clap::Args;

@@ -4,12 +4,13 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use cairn_admin::scrub::{
-    CHANGE_PATH, DiskScrub, MetaScrub, STATUS_PATH, ScrubActivity, ScrubChange, ScrubStatus,
+    CHANGE_PATH, DiskScrub, STATUS_PATH, ScrubActivity, ScrubChange, ScrubStatus,
 };
-use cairn_admin::status::ClusterStatus;
-use cairn_admin::units::{Seconds, Size, Time};
+use cairn_admin_api::status::ClusterStatus;
+use cairn_admin_api::units::{Seconds, Size, Time};
 use cairn_config::Period;
 use cairn_runtime::millis;
+use cairn_status::inspect::metadata::scrub::MetaScrub;
 use clap::Subcommand;
 
 use super::progress::{Progress, Unit};

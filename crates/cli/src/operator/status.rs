@@ -7,11 +7,11 @@ pub(super) mod tables;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use cairn_admin::status::{
+use cairn_admin_api::status::{
     ClusterStatus, DiskStateName, DiskStatus, FeedsSummary, GroupStatus, MasterKeyState, NodeRole,
     NodeState, NodeStatus, PoolStatus, RepairStatus,
 };
-use cairn_admin::units::{Seconds, Size, Time, counted};
+use cairn_admin_api::units::{Seconds, Size, Time, counted};
 use cairn_census::conversion::ConversionState;
 use cairn_types::storage_class::disk_class_name;
 
@@ -399,7 +399,7 @@ fn disks_line(status: &ClusterStatus) -> String {
 
 #[cfg(test)]
 mod tests {
-    use cairn_admin::status::FindingKind;
+    use cairn_admin_api::status::FindingKind;
 
     use super::*;
 

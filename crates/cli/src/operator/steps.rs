@@ -1,13 +1,13 @@
 //! Repeats a request until the server's work is done, shows the progress, and outlasts outages.
 //!
-//! The request either is a step of work whose cursor the command holds (see `cairn_admin::steps`), or polls work
+//! The request either is a step of work whose cursor the command holds (see `cairn_admin_api::steps`), or polls work
 //! that the server does by itself (see `wait`).
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_admin::peer::CommandError;
+use cairn_admin_api::peer::CommandError;
 use cairn_runtime::SystemClock;
 
 use super::progress::{Progress, ProgressDisplay, write_line};

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use cairn_admin::listener::stop::{
     CANCEL_STOP, PREPARE_STOP, PrepareStop, STOP, StopState, StopStatus,
 };
-use cairn_admin::peer::CommandError;
-use cairn_admin::status::NotReadyReason;
+use cairn_admin_api::peer::CommandError;
+use cairn_admin_api::status::NotReadyReason;
 use clap::Args;
 use http::{Method, StatusCode};
 

@@ -5,9 +5,9 @@ use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_admin::printable;
 use cairn_admin::top::{Busy, PATH, Top, Window};
-use cairn_admin::units::{Size, Time, counted, span};
+use cairn_admin_api::printable;
+use cairn_admin_api::units::{Size, Time, counted, span};
 use cairn_config::Period;
 use clap::Args;
 

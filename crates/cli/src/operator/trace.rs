@@ -6,11 +6,11 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use cairn_admin::peer::Lines;
-use cairn_admin::printable;
 use cairn_admin::requests::{GatewayRequest, Phase, TraceFilter};
 use cairn_admin::trace::{PATH, SILENCE_TIMEOUT, TraceEvent};
-use cairn_admin::units::{Micros, counted};
+use cairn_admin_api::peer::Lines;
+use cairn_admin_api::printable;
+use cairn_admin_api::units::{Micros, counted};
 use cairn_config::Period;
 use cairn_s3::date::format_iso8601;
 use cairn_types::time::Timestamp;

@@ -3,10 +3,12 @@
 use std::io::{self, IsTerminal};
 
 use anyhow::{Context, Result, bail};
+use cairn_access_admin::users::{
+    Key, NewKey, Subject, Terms, User, UserChangeResult, UserEdit, UserSpec,
+};
 use cairn_admin::listener::users::{
     ADD_KEY, ADD_USER, EDIT_USER, KeyReference, REMOVE_KEY, REMOVE_USER, USERS, UserReference,
 };
-use cairn_admin::users::{Key, NewKey, Subject, Terms, User, UserChangeResult, UserEdit, UserSpec};
 use cairn_runtime::text;
 use serde::Serialize;
 

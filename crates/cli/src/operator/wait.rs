@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_admin::peer::CommandError;
+use cairn_admin_api::peer::CommandError;
 use cairn_config::Period;
 use cairn_runtime::SystemClock;
 use clap::Args;

@@ -5,10 +5,10 @@ use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 use cairn_admin::listener::api;
-use cairn_admin::peer::CommandError;
-use cairn_admin::printable;
-use cairn_admin::status::ClusterStatus;
-use cairn_admin::units::Time;
+use cairn_admin_api::peer::CommandError;
+use cairn_admin_api::printable;
+use cairn_admin_api::status::ClusterStatus;
+use cairn_admin_api::units::Time;
 use cairn_config::Period;
 use cairn_runtime::SystemClock;
 use clap::Args;

@@ -28,9 +28,9 @@ pub struct MetaNodeStatus {
     pub disk: Option<MetaDisk>,
     /// The node's view of the backup; `None` if the node has no backup configured.
     pub backup: Option<MetaBackup>,
-    /// The node's view of the backup of everything, as `cairn_admin` encodes it; empty if the node has none.
+    /// The node's view of the backup of everything, as `cairn_admin_api` encodes it; empty if the node has none.
     pub full_backup: Bytes,
-    /// The node's view of the alerts, as `cairn_admin` encodes it; empty while the node starts.
+    /// The node's view of the alerts, as `cairn_admin_api` encodes it; empty while the node starts.
     pub alerts: Bytes,
     /// Progress of the node's scrub; `None` if the node does not scrub.
     pub scrub: Option<MetaScrubStatus>,

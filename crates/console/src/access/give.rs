@@ -1,8 +1,8 @@
 //! The form that gives a person, or everybody, access to a folder.
 
 use askama::Template;
-use cairn_admin::buckets::public::with_public_prefix;
-use cairn_admin::grants::{Creation, Level, Place};
+use cairn_access_admin::buckets::public::with_public_prefix;
+use cairn_access_admin::grants::{Creation, Level, Place};
 use cairn_policy::Resource;
 use cairn_types::name::BucketName;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_admin::grants::{
+use cairn_access_admin::grants::{
     Access, Caller, Creation, Field, Grant, GrantError, Granted, Level, Place, Revoked, Scope,
 };
 use cairn_policy::{Identity, Resource};
@@ -50,7 +50,7 @@ pub(crate) async fn may(context: &Context, action: &'static str, arn: &str) -> b
 }
 
 pub(crate) async fn of_person(context: &Context, arn: &str) -> Result<Access, PageError> {
-    let grants = &context.services().admin.grants;
+    let grants = &context.services().admin.access.grants;
     Ok(grants.of_person(&SignedIn::of(context)?, arn).await?)
 }
 
@@ -60,7 +60,7 @@ pub(super) async fn of_bucket(
     path: &str,
     who: Option<&str>,
 ) -> Result<Access, PageError> {
-    let grants = &context.services().admin.grants;
+    let grants = &context.services().admin.access.grants;
     let caller = SignedIn::of(context)?;
     Ok(grants.of_bucket(&caller, bucket, path, who).await?)
 }
@@ -72,7 +72,7 @@ pub(crate) async fn give(
     level: Level,
     creation: Creation,
 ) -> Result<Granted, PageError> {
-    let grants = &context.services().admin.grants;
+    let grants = &context.services().admin.access.grants;
     let caller = SignedIn::of(context)?;
     let result = grants.grant(&caller, who, place, level, creation).await;
     let result = result.map_err(PageError::from);
@@ -95,7 +95,7 @@ pub(super) async fn take(
     who: &str,
     place: &Place,
 ) -> Result<Revoked, PageError> {
-    let grants = &context.services().admin.grants;
+    let grants = &context.services().admin.access.grants;
     let caller = SignedIn::of(context)?;
     let scope = Scope::Exactly(place.clone());
     let result = grants.revoke(&caller, who, &scope).await;

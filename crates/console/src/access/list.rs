@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
-use cairn_admin::grants::{
+use cairn_access_admin::grants::{
     Access, Grant, Holder, Level, OtherAccess, Person, PersonKind, Right, Source,
 };
 use cairn_identity::{DEFAULT_ACCOUNT, Directory};

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cairn_admin::grants::Holder;
+use cairn_access_admin::grants::Holder;
 use cairn_gateway::BucketRights;
 use cairn_identity::{Directory, Group, ManagedPolicy};
 use cairn_policy::{Identity, Subject};

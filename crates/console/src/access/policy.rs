@@ -1,6 +1,6 @@
 //! The bucket policy as a setting.
 
-use cairn_admin::buckets::public::{Obstacle, VERSION, is_public};
+use cairn_access_admin::buckets::public::{Obstacle, VERSION, is_public};
 use cairn_gateway::BucketRights;
 use cairn_s3::operations::Operation;
 use cairn_types::name::BucketName;

@@ -1,6 +1,6 @@
 //! Users and roles as policies name them, and the person's right to see their names.
 
-use cairn_admin::grants::{Holder, Person, PersonKind};
+use cairn_access_admin::grants::{Holder, Person, PersonKind};
 use cairn_identity::{DEFAULT_ACCOUNT, Directory};
 use serde_json::Value;
 

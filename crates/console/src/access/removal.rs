@@ -1,6 +1,6 @@
 //! Forms that take away a grant, or what a statement of a bucket policy allows to one person.
 
-use cairn_admin::grants::{Holder, Place};
+use cairn_access_admin::grants::{Holder, Place};
 use cairn_identity::DEFAULT_ACCOUNT;
 use serde_json::Value;
 

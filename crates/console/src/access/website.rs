@@ -3,7 +3,7 @@
 //! The page shows a `Plan`, and the same plan is carried out unless the bucket's settings have changed since.
 
 use askama::Template;
-use cairn_admin::buckets::public::{INDEX, SitePolicy};
+use cairn_access_admin::buckets::public::{INDEX, SitePolicy};
 use serde_json::{Value, json};
 
 use super::policy::POLICY;

@@ -1,7 +1,7 @@
 //! Contents of a point of the backup: its buckets, or one folder.
 
 use askama::Template;
-use cairn_admin::partial_restore::{LIST_PATH, ListRequest, ListedFile, Listing};
+use cairn_admin_api::partial_restore::{LIST_PATH, ListRequest, ListedFile, Listing};
 use cairn_types::name::BucketName;
 
 use super::Source;

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use askama::Template;
-use cairn_admin::backup::{self, Backup, BackupRequest};
-use cairn_admin::status::BackupActivity;
+use cairn_admin::backup::{self, BackupRequest};
+use cairn_admin_api::status::BackupActivity;
+use cairn_status::inspect::backup::metadata::Backup;
 
 use super::points::PointTable;
 use crate::cluster::labels;

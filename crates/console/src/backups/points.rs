@@ -1,7 +1,7 @@
 //! Table of the points of the backup, and the page on which a person chooses one.
 
 use askama::Template;
-use cairn_admin::backup::{POINTS_PATH, PointList, PointSummary, PointsRequest};
+use cairn_admin_api::backup::{POINTS_PATH, PointList, PointSummary, PointsRequest};
 
 use super::Source;
 use crate::cluster::labels;

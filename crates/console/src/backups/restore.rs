@@ -1,7 +1,7 @@
 //! Restoring a bucket, folder or file from a point of the backup: the form, the preview and the changes.
 
 use askama::Template;
-use cairn_admin::partial_restore::{
+use cairn_admin_api::partial_restore::{
     Action, Change, Plan, Position, Restore, STEP_PATH, Step, StepRequest, Totals,
 };
 

@@ -3,10 +3,11 @@
 
 use askama::Template;
 use cairn_admin::MissingProcess;
-use cairn_admin::activity::{self, Activity, INTERVAL_MS, Traffic, WINDOW_MS};
+use cairn_admin::activity::{self, Activity};
 use cairn_admin::requests::{self, GatewayRequest, KeptRequests, RequestSearch};
 use cairn_admin::top::{self, Busy, Top, Window};
-use cairn_admin::units::Micros;
+use cairn_admin_api::units::Micros;
+use cairn_status::monitor::traffic::{INTERVAL_MS, Traffic, WINDOW_MS};
 
 use super::labels;
 use crate::chart::{Chart, Unit};

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 
 use askama::Template;
-use cairn_admin::ClusterStatus;
-use cairn_admin::status::{FindingKind, NodeState};
-use cairn_admin::units::Roughly;
+use cairn_admin_api::status::{ClusterStatus, FindingKind, NodeState};
+use cairn_admin_api::units::Roughly;
 
 use super::action::Action;
 use super::labels;

@@ -3,8 +3,9 @@
 use std::borrow::Borrow;
 use std::fmt::Display;
 
-use cairn_admin::ClusterStatus;
-use cairn_admin::status::{DiskStateName, DiskStatus, NodeRole, NodeState, NodeStatus};
+use cairn_admin_api::status::{
+    ClusterStatus, DiskStateName, DiskStatus, NodeRole, NodeState, NodeStatus,
+};
 use cairn_types::id::DiskId;
 use cairn_types::time::Timestamp;
 
@@ -98,5 +99,5 @@ pub(super) fn node_target(status: &ClusterStatus, node: &NodeStatus) -> String {
 
 /// Turns a line of the admin API into a sentence that is safe to show.
 pub(crate) fn sentence(line: &str) -> String {
-    cairn_admin::status::sentence(&crate::format::name(line))
+    cairn_admin_api::status::sentence(&crate::format::name(line))
 }

@@ -1,11 +1,13 @@
 //! Overview of capacity, nodes, disks, pools and metadata groups, and the pages of one node and of one disk.
 
 use askama::Template;
-use cairn_admin::ClusterStatus;
 use cairn_admin::scrub::{self, DiskScrub, ScrubActivity, ScrubStatus};
-use cairn_admin::status::{DiskStatus, MetaDiskStatus, NodeRole, NodeState, NodeStatus};
-use cairn_admin::units::Roughly;
-use cairn_admin::usage::{CAPACITY_PATH, Capacity, MetaCapacity};
+use cairn_admin::usage::CAPACITY_PATH;
+use cairn_admin_api::status::{
+    ClusterStatus, DiskStatus, MetaDiskStatus, NodeRole, NodeState, NodeStatus,
+};
+use cairn_admin_api::units::Roughly;
+use cairn_status::monitor::history::{Capacity, MetaCapacity};
 use cairn_types::cluster::DiskState;
 use cairn_types::id::DiskId;
 

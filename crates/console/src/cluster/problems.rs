@@ -1,8 +1,8 @@
 //! Findings of a status, grouped by their titles, with the effects under their causes. Does no I/O.
 
-use cairn_admin::ClusterStatus;
-use cairn_admin::status::{
-    Advice, DiskStateName, DiskStatus, Finding, FindingKind, NodeRole, NodeStatus, Rank, Subject,
+use cairn_admin_api::status::{
+    Advice, ClusterStatus, DiskStateName, DiskStatus, Finding, FindingKind, NodeRole, NodeStatus,
+    Rank, Subject,
 };
 use cairn_types::time::Timestamp;
 

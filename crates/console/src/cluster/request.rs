@@ -2,7 +2,7 @@
 
 use askama::Template;
 use cairn_admin::requests::{self, GatewayRequest, KeptRequests, RequestSearch, meaning};
-use cairn_admin::units::Micros;
+use cairn_admin_api::units::Micros;
 
 use super::labels;
 use crate::layout::{Layout, Place};

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use cairn_admin::steps::{self, TimeLimit, Work};
+use cairn_admin_api::steps::{self, TimeLimit, Work};
 use cairn_types::name::ObjectKey;
 use unicode_normalization::UnicodeNormalization;
 

@@ -1,7 +1,7 @@
 //! The form that creates a user with a key, and usually with a grant. If a step fails, no user remains.
 
 use askama::Template;
-use cairn_admin::grants::{Creation, Place as Folder};
+use cairn_access_admin::grants::{Creation, Place as Folder};
 use cairn_admin::listener::users::ADD_USER;
 use cairn_identity::{DEFAULT_ACCOUNT, KeyPair, User};
 use cairn_types::name::BucketName;

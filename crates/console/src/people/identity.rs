@@ -1,7 +1,7 @@
 //! Page of a user, a group or a role.
 
 use askama::Template;
-use cairn_admin::users::User;
+use cairn_access_admin::users::User;
 use cairn_types::name::BucketName;
 
 use super::check::Check;

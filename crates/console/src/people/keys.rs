@@ -1,9 +1,9 @@
 //! Access keys of a user. An empty name stands for the person who is signed in.
 
 use askama::Template;
-use cairn_admin::grants::{Grant, Level};
+use cairn_access_admin::grants::{Grant, Level};
+use cairn_access_admin::users::{Terms, User, UserChangeResult, parse_expiry};
 use cairn_admin::listener::users::{ADD_KEY, REMOVE_KEY};
-use cairn_admin::users::{Terms, User, UserChangeResult, parse_expiry};
 use cairn_policy::policy::{Attachment, Mistake, mistakes_in};
 use cairn_s3::date::format_iso8601;
 use cairn_types::time::Timestamp;

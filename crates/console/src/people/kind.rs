@@ -137,7 +137,7 @@ pub(super) fn check_name(kind: Kind, name: &str) -> Result<(), PageError> {
         Kind::Role => cairn_identity::Kind::Role,
         Kind::Policy => cairn_identity::Kind::Policy,
     };
-    Ok(cairn_admin::grants::check_name(kind, name)?)
+    Ok(cairn_access_admin::grants::check_name(kind, name)?)
 }
 
 /// Reference to an entity, which need not exist.

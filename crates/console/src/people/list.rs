@@ -1,7 +1,7 @@
 //! Lists of users, groups, roles and managed policies.
 
 use askama::Template;
-use cairn_admin::users::User;
+use cairn_access_admin::users::User;
 use cairn_types::time::Timestamp;
 
 use super::call::Call;

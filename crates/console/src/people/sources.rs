@@ -1,6 +1,6 @@
 //! Pages and forms for the people and the policies that a list of access names.
 
-use cairn_admin::grants::{Person, PersonKind, Source};
+use cairn_access_admin::grants::{Person, PersonKind, Source};
 
 use super::kind::{Entity, Kind, action};
 use super::{may, relations};

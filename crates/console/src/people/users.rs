@@ -1,7 +1,7 @@
 //! Users as operators manage them through the admin API, which also reaches other accounts.
 
+use cairn_access_admin::users::{User, UserChangeResult};
 use cairn_admin::listener::users::{EDIT_USER, REMOVE_USER, USERS};
-use cairn_admin::users::{User, UserChangeResult};
 use cairn_identity::{DEFAULT_ACCOUNT, Directory};
 use serde_json::{Value, json};
 

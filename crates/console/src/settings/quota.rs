@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU32;
 
-use cairn_admin::buckets::{Bucket, Limit, QuotaEdit};
+use cairn_access_admin::buckets::{Bucket, Limit, QuotaEdit};
 use cairn_admin::listener::api::EDIT_QUOTA;
 use cairn_types::settings::Quota;
 use http::Method;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use cairn_admin::buckets::ROOT_NAME;
-use cairn_admin::grants::{Level, Place};
+use cairn_access_admin::buckets::ROOT_NAME;
+use cairn_access_admin::grants::{Level, Place};
 use cairn_provisioning::managed::{BucketGrant, HeldPrincipal, Login, PrincipalSpec, TokenTrust};
 
 use super::Plan;

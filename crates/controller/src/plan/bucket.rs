@@ -1,6 +1,6 @@
 //! Decisions about a `Bucket`: its name, the namespace's limits, and its settings.
 
-use cairn_admin::buckets::QuotaLimits;
+use cairn_access_admin::buckets::QuotaLimits;
 use cairn_policy::CannedPolicy;
 use cairn_provisioning::declaration::bucket::{
     BucketSpec, CorsRule, ExpiryRule, LockSpec, PolicySpec, RetentionSpec, VersioningSpec,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_admin::grants::{Level, Place};
+use cairn_access_admin::grants::{Level, Place};
 use serde::Deserialize;
 
 use super::{Resource, Spec};

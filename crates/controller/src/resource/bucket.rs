@@ -1,6 +1,6 @@
 //! The kind `Bucket`.
 
-use cairn_admin::grants::Level;
+use cairn_access_admin::grants::Level;
 use cairn_config::values;
 use cairn_types::name::BucketName;
 use serde::Deserialize;

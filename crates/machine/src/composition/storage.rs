@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use cairn_admin::status::ServerStatus;
+use cairn_admin_api::status::ServerStatus;
 use cairn_client::{MetaClient, Peers, TopologyCache};
 use cairn_config::Config;
 use cairn_process::context::ProcessContext;

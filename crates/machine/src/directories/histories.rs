@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
-use cairn_admin::units::Time;
+use cairn_admin_api::units::Time;
 use cairn_process::system::paths::canonical;
 use cairn_runtime::Mutex;
 use cairn_storage::config::Admission;

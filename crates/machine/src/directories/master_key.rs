@@ -48,9 +48,9 @@ mod tests {
     use std::path::PathBuf;
 
     use anyhow::Result;
-    use cairn_admin::master_key::SecretCounts;
     use cairn_config::{Aliases, Config, Environment, RootKeys};
     use cairn_crypto::MasterKey;
+    use cairn_master_key::SecretCounts;
     use cairn_process::keys::master_key::FILE;
 
     use super::*;

@@ -3,8 +3,7 @@
 use std::io::{self, Write};
 use std::net::SocketAddr;
 
-use cairn_admin::ClusterStatus;
-use cairn_admin::status::FindingKind;
+use cairn_admin_api::status::{ClusterStatus, FindingKind};
 use cairn_cli::local_server::{console_url, external_address, local_address};
 use cairn_cli::operator::safety_lines;
 use cairn_config::{Config, LogFormatName};
@@ -77,7 +76,7 @@ pub(super) fn print_summary(plan: &Plan, console: SocketAddr, status: &ClusterSt
         .filter(|one| one.is_among(&NOTED_KINDS));
     lines.extend(noted.map(|finding| format!("Note: {}", finding.message)));
     // The server runs even if its output is closed.
-    let summary = cairn_admin::printable::text(&lines.join("\n"));
+    let summary = cairn_admin_api::printable::text(&lines.join("\n"));
     let _ = writeln!(io::stdout(), "{summary}\nReady.");
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use cairn_admin::Admin;
 use cairn_admin::listener::{AdminListener, Probe};
-use cairn_admin::status::{NotReadyReason, Readiness};
+use cairn_admin_api::status::{NotReadyReason, Readiness};
 use cairn_cli::local_server::{local_address, s3_url};
 use cairn_config::Config;
 use cairn_federation::Federation;
@@ -197,7 +197,7 @@ impl Frontend {
         // Cannot fail, because the replicas are set only here.
         let _ = self.replicas.set(replicas);
         if config.mode().prints_status_in_banner() {
-            banner::print_summary(plan, console, &admin.monitor.check().await);
+            banner::print_summary(plan, console, &admin.monitor.status().await);
         } else {
             banner::print(config, self.s3_address, console, plan.expects_rustfs);
         }

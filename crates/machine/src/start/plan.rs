@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use cairn_admin::SelfChecks;
 use cairn_cli::arguments::ServerArguments;
 use cairn_config::{Aliases, Config, Environment, RootKeys};
 use cairn_process::clients::remotes::Remotes;
@@ -11,6 +10,7 @@ use cairn_process::keys::master_key::Secrets;
 use cairn_process::settings;
 use cairn_process::system::paths::canonical;
 use cairn_process::system::{polling, processor};
+use cairn_status::inspect::SelfChecks;
 use cairn_storage::memory::{Memory, MemoryDirectory};
 use rustix::fs::Access;
 

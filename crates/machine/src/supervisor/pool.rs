@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use cairn_admin::status::ServerStatus;
+use cairn_admin_api::status::ServerStatus;
 use cairn_census::planning::{ensure_pool, extend_pool};
 use cairn_erasure::placement::default_profile;
 use cairn_process::nodes::disks::RegisteredStorage;

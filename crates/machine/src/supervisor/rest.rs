@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use cairn_admin::Monitor;
-use cairn_admin::status::DiskRest;
+use cairn_admin_api::status::DiskRest;
 use cairn_runtime::{disk_sleep, millis, polling, timer_now};
+use cairn_status::monitor::Monitor;
 use tokio::time::{Instant, timeout};
 
 use super::Supervisor;

@@ -3,8 +3,8 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use cairn_admin::Medium;
-use cairn_admin::status::DirectoryStatus;
+use cairn_admin_api::Medium;
+use cairn_admin_api::status::DirectoryStatus;
 use cairn_process::keys::master_key::Secrets;
 use cairn_types::id::NodeId;
 

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use cairn_admin::SelfChecks;
 use cairn_client::reports::ReportedCertificate;
 use cairn_gateway::{Certificate, Tls};
 use cairn_rpc::tls::Validity;
 use cairn_runtime::{SystemClock, Tasks, polling};
+use cairn_status::inspect::SelfChecks;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use x509_parser::extensions::GeneralName;

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
-use cairn_admin::SelfChecks;
 use cairn_runtime::{Tasks, text, threads};
+use cairn_status::inspect::SelfChecks;
 
 /// Interval at which the files are checked. The check compares their contents, because modification times may
 /// stay the same when Kubernetes replaces files by swapping symbolic links.

@@ -7,14 +7,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_admin::status::{DiskStatus, NodeState};
 use cairn_admin::trace::Tracer;
-use cairn_admin::{ClusterStatus, Monitor};
+use cairn_admin_api::status::{ClusterStatus, DiskStatus, NodeState};
 use cairn_config::event_target::TargetSettings;
 use cairn_config::{StartFiles, Switch};
 use cairn_minio::admin::{AdminApi, Servers};
 use cairn_request_log::Recorder;
 use cairn_runtime::{SharedClock, threads};
+use cairn_status::monitor::Monitor;
 use cairn_types::cluster::Profile;
 use cairn_types::storage_class::StorageClass;
 use futures::future::BoxFuture;
@@ -38,7 +38,7 @@ impl Servers for Process {
     fn describe(&self) -> BoxFuture<'_, Map<String, Value>> {
         Box::pin(async move {
             let uptime = self.clock.monotonic().saturating_sub(self.started);
-            let mut fields = describe(&self.monitor.check().await, uptime.as_secs());
+            let mut fields = describe(&self.monitor.status().await, uptime.as_secs());
             if !self.target_arns.is_empty() {
                 fields.insert("sqsARN".to_owned(), json!(self.target_arns));
             }

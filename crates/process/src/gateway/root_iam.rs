@@ -1,7 +1,7 @@
 //! Runs the IAM calls of the admin API, and converts their results to JSON.
 
-use cairn_admin::ChangeError;
 use cairn_admin::iam::{IamCall, IamHandler, IamOutput};
+use cairn_admin_api::ChangeError;
 use cairn_gateway::Identities;
 use cairn_identity_api::{ApiAction, Call, ErrorCode, Params, QueryError, Service};
 use cairn_policy::context::Context;

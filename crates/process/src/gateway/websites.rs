@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use cairn_admin::SelfChecks;
 use cairn_config::Config;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener, ListenerKind};
 use cairn_gateway::{Gateway, Websites};
 use cairn_runtime::Tasks;
 use cairn_s3::route::Addressing;
+use cairn_status::inspect::SelfChecks;
 use futures::future::BoxFuture;
 
 use crate::certificate;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use cairn_admin::master_key::is_opened_by;
 use cairn_client::Buckets;
 use cairn_config::Config;
 use cairn_keys::{KeyError, Keys};
+use cairn_master_key::is_opened_by;
 use cairn_runtime::Tasks;
 use cairn_types::account::CanonicalId;
 use cairn_types::key_names::IDENTITY_KEY;

@@ -4,10 +4,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
-use cairn_admin::SelfChecks;
-use cairn_admin::status::ServerStatus;
+use cairn_admin_api::status::ServerStatus;
 use cairn_config::{Config, Environment, RootKeys};
 use cairn_runtime::{disk_sleep, polling, threads};
+use cairn_status::inspect::SelfChecks;
 use rustix::fs::StatVfsMountFlags;
 use tokio::sync::watch;
 

@@ -17,10 +17,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, bail};
-use cairn_admin::master_key::UnreadableKeys;
 use cairn_client::Identities;
 use cairn_config::{Config, Environment, RootKeys};
 use cairn_crypto::{KeyRing, MasterKey, parse_keys};
+use cairn_master_key::UnreadableKeys;
 use cairn_runtime::Mutex;
 use cairn_types::encryption::ClusterKey;
 

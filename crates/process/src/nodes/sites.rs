@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cairn_admin::Medium;
+use cairn_admin_api::Medium;
 use cairn_client::{MetaClient, TopologyCache};
 use cairn_runtime::threads;
 use cairn_storage::Storage;

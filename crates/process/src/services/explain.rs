@@ -8,9 +8,9 @@ mod sign_on;
 
 use std::sync::Arc;
 
-use cairn_admin::ChangeError;
+use cairn_access_admin::grants::Grants;
 use cairn_admin::explain::{Explainer, Explanation, Question, Statement};
-use cairn_admin::grants::Grants;
+use cairn_admin_api::ChangeError;
 use cairn_client::{Buckets, MetaClient};
 use cairn_config::S3Section;
 use cairn_identity::{Directory, IdentityService, ManagedPolicy, Topic};

@@ -38,7 +38,7 @@ pub fn root_check(
     root_credential: impl Fn(&str) -> Option<Credential> + Send + Sync + 'static,
 ) -> Authenticate {
     let authenticator =
-        Authenticator::new(region.to_owned(), true).of_service(cairn_admin::peer::SERVICE);
+        Authenticator::new(region.to_owned(), true).of_service(cairn_admin_api::peer::SERVICE);
     Arc::new(move |parts| {
         let query = Query::parse(parts.uri.query()).map_err(|error| error.to_string())?;
         let verified = authenticator.verify(parts, &query, clock.now(), &root_credential);

@@ -2,8 +2,10 @@
 
 mod changes;
 
-use cairn_admin::ChangeError;
-use cairn_admin::buckets::{ATTEMPTS, BucketAdmin, BucketOptions, ROOT_NAME, keeps_changing};
+use cairn_access_admin::buckets::{
+    ATTEMPTS, BucketAdmin, BucketOptions, ROOT_NAME, keeps_changing,
+};
+use cairn_admin_api::ChangeError;
 use cairn_client::MutateError;
 use cairn_client::settings::BucketWithSettings;
 use cairn_types::name::BucketName;

@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use cairn_admin::ChangeError;
-use cairn_admin::users::{
+use cairn_access_admin::users::{
     NewKey, Subject, UserSpec, Users, check_distinct, check_owns_none, key_in_use, parse_id,
 };
+use cairn_admin_api::ChangeError;
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, UserKind};
 use cairn_types::account::{AccessKeyId, CanonicalId, EmailAddress};
 use cairn_types::namespace::root::BucketEntry;

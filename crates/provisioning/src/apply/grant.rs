@@ -1,9 +1,9 @@
 //! Checks and applies the declaration of a grant.
 
-use cairn_admin::access::GrantSpec;
-use cairn_admin::grants::{Creation, GrantError, Holder, Operator, Scope};
-use cairn_admin::users::UserChangeResult;
-use cairn_admin::{Admin, ChangeError};
+use cairn_access_admin::AccessAdmin;
+use cairn_access_admin::grants::{Creation, GrantError, GrantSpec, Holder, Operator, Scope};
+use cairn_access_admin::users::UserChangeResult;
+use cairn_admin_api::ChangeError;
 use cairn_identity::{DEFAULT_ACCOUNT, Directory};
 use cairn_types::name::BucketName;
 
@@ -13,7 +13,7 @@ use crate::declaration::Declaration;
 
 /// Checks that the user and the bucket of a grant will exist after `entries`, and in the same account.
 pub(super) async fn check(
-    admin: &Admin,
+    admin: &AccessAdmin,
     spec: &GrantSpec,
     entries: &[Declaration],
     directory: &Directory,
@@ -60,7 +60,7 @@ pub(super) async fn check(
 
 /// Makes a grant exist, without a barrier.
 pub(super) async fn apply(
-    admin: &Admin,
+    admin: &AccessAdmin,
     spec: &GrantSpec,
 ) -> Result<UserChangeResult, ChangeError> {
     let place = spec.place()?;
@@ -76,7 +76,7 @@ pub(super) async fn apply(
 
 /// Makes sure that a grant does not exist, whatever its level.
 pub(super) async fn remove(
-    admin: &Admin,
+    admin: &AccessAdmin,
     spec: &GrantSpec,
 ) -> Result<UserChangeResult, ChangeError> {
     let place = spec.place()?;
@@ -100,7 +100,7 @@ pub(super) async fn remove(
 
 /// Returns the owner that a bucket has after `entries`; `None` if the bucket will not exist.
 async fn future_owner(
-    admin: &Admin,
+    admin: &AccessAdmin,
     name: &BucketName,
     entries: &[Declaration],
 ) -> Result<Option<String>, ChangeError> {

@@ -1,4 +1,4 @@
-use cairn_admin::users::Subject;
+use cairn_access_admin::users::Subject;
 
 use super::{apply, check};
 use crate::test_cluster::TestCluster;

@@ -1,13 +1,14 @@
 //! Applies the declaration of a user, an account or an access key. The module `forecast` checks them.
 
-use cairn_admin::users::{NewKey, Subject, UserChangeResult, UserSpec, Users};
-use cairn_admin::{Admin, ChangeError};
+use cairn_access_admin::AccessAdmin;
+use cairn_access_admin::users::{NewKey, Subject, UserChangeResult, UserSpec, Users};
+use cairn_admin_api::ChangeError;
 use cairn_identity::Directory;
 use cairn_types::account::Account;
 
 /// Makes a user or an account match `spec`, and then its quota if `spec` has one.
 pub(crate) async fn apply(
-    admin: &Admin,
+    admin: &AccessAdmin,
     subject: Subject,
     spec: &UserSpec,
 ) -> Result<UserChangeResult, ChangeError> {

@@ -3,7 +3,7 @@
 mod expiry;
 pub(crate) mod validate;
 
-use cairn_admin::buckets::QuotaLimits;
+use cairn_access_admin::buckets::QuotaLimits;
 use cairn_policy::CannedPolicy;
 use serde::{Deserialize, Serialize};
 

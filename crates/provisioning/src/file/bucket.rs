@@ -1,6 +1,6 @@
 //! Reads a bucket of a provisioning file.
 
-use cairn_admin::buckets::QuotaLimits;
+use cairn_access_admin::buckets::QuotaLimits;
 use cairn_config::toml_file::Mistake;
 use cairn_config::values::{self, Parsed, is_none, quota_limit, rate_limit};
 use cairn_policy::CannedPolicy;

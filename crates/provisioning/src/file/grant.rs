@@ -1,7 +1,6 @@
 //! Reads a grant of a provisioning file.
 
-use cairn_admin::access::GrantSpec;
-use cairn_admin::grants::{self, GrantError, Level};
+use cairn_access_admin::grants::{self, GrantError, GrantSpec, Level};
 use cairn_config::toml_file::Mistake;
 
 use crate::declaration::Declaration;

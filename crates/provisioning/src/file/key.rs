@@ -1,6 +1,6 @@
 //! Reads an access key of a provisioning file.
 
-use cairn_admin::users::{NewKey, Subject, Terms, parse_expiry};
+use cairn_access_admin::users::{NewKey, Subject, Terms, parse_expiry};
 use cairn_config::toml_file::Mistake;
 use cairn_policy::policy::{Attachment, mistakes_in};
 

@@ -1,6 +1,6 @@
 use std::path::Path;
 
-use cairn_admin::buckets::QuotaLimits;
+use cairn_access_admin::buckets::QuotaLimits;
 use cairn_config::toml_file::Mistake;
 use cairn_s3::dialect::Dialect;
 

@@ -1,7 +1,7 @@
 //! Reads a user or an account of a provisioning file.
 
-use cairn_admin::ChangeError;
-use cairn_admin::users::{Subject, UserSpec};
+use cairn_access_admin::users::{Subject, UserSpec};
+use cairn_admin_api::ChangeError;
 use cairn_config::toml_file::Mistake;
 use cairn_runtime::text;
 

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_admin::buckets::ROOT_NAME;
-use cairn_admin::grants::Level;
-use cairn_admin::{Admin, ChangeError, quotas};
+use cairn_access_admin::buckets::ROOT_NAME;
+use cairn_access_admin::grants::Level;
+use cairn_access_admin::{AccessAdmin, quotas};
+use cairn_admin_api::ChangeError;
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, PolicyHolder, Role, StoredGrant, User};
 use cairn_types::namespace::root::BucketEntry;
 use futures::future::{BoxFuture, try_join_all};
@@ -22,7 +23,7 @@ type BucketOwners<'a> = BTreeMap<u64, &'a str>;
 
 /// Returns the inventory, or an error if any part cannot be read. Cost: two queries per bucket of the manager.
 pub(crate) fn inventory<'a>(
-    admin: &'a Admin,
+    admin: &'a AccessAdmin,
     request: &'a InventoryRequest,
 ) -> BoxFuture<'a, Result<Inventory, ChangeError>> {
     Box::pin(async move {
@@ -53,7 +54,7 @@ pub(crate) fn inventory<'a>(
 }
 
 async fn held_buckets(
-    admin: &Admin,
+    admin: &AccessAdmin,
     owners: &[Owner],
     entries: &[BucketEntry],
 ) -> Result<Vec<HeldBucket>, ChangeError> {

@@ -3,7 +3,7 @@
 //! Each mark is stored in the write that creates its bearer, so no interruption leaves one without a mark. Only the
 //! root user can change the display name of an owner, and the IAM API changes no tag that begins with `aws:`.
 
-use cairn_admin::ChangeError;
+use cairn_admin_api::ChangeError;
 use cairn_identity::{Entity, Tag};
 use cairn_types::account::Account;
 

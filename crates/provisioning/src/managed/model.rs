@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use cairn_admin::buckets::QuotaLimits;
-use cairn_admin::grants::Level;
+use cairn_access_admin::buckets::QuotaLimits;
+use cairn_access_admin::grants::Level;
 use serde::{Deserialize, Serialize};
 
 use crate::declaration::bucket::BucketSpec;

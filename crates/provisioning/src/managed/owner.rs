@@ -1,7 +1,8 @@
 //! Changes of a manager's owners and of their buckets.
 
-use cairn_admin::users::{Subject, UserSpec, parse_id};
-use cairn_admin::{Admin, ChangeError};
+use cairn_access_admin::AccessAdmin;
+use cairn_access_admin::users::{Subject, UserSpec, parse_id};
+use cairn_admin_api::ChangeError;
 
 use super::mark::{Manager, manager_of_owner};
 use super::model::{Outcome, Owner};
@@ -13,7 +14,7 @@ use crate::declaration::bucket::validate::bucket_name;
 
 /// Creates an owner if it is missing, and then sets its quota.
 pub(super) async fn apply(
-    admin: &Admin,
+    admin: &AccessAdmin,
     manager: Manager<'_>,
     owner: &Owner,
 ) -> Result<Outcome, ChangeError> {
@@ -43,7 +44,7 @@ pub(super) async fn apply(
 
 /// Applies the declaration of a bucket, if its owner is the manager's.
 pub(super) async fn apply_bucket(
-    admin: &Admin,
+    admin: &AccessAdmin,
     manager: Manager<'_>,
     spec: &BucketSpec,
 ) -> Result<Outcome, ChangeError> {

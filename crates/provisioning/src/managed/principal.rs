@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_admin::buckets::ROOT_NAME;
-use cairn_admin::grants::{Level, Place, check_name};
-use cairn_admin::{Admin, ChangeError};
+use cairn_access_admin::AccessAdmin;
+use cairn_access_admin::buckets::ROOT_NAME;
+use cairn_access_admin::grants::{Level, Place, check_name};
+use cairn_admin_api::ChangeError;
 use cairn_identity::{
     DEFAULT_ACCOUNT, KeyTerms, Kind, Limits, PolicyHolder, Role, StoredGrant, Transaction, User,
 };
@@ -28,7 +29,7 @@ struct DesiredPrincipal<'a> {
 
 /// Makes a user or a role match `spec`. On success, the change holds on every gateway.
 pub(super) async fn apply(
-    admin: &Admin,
+    admin: &AccessAdmin,
     manager: Manager<'_>,
     spec: &PrincipalSpec,
 ) -> Result<Outcome, ChangeError> {
@@ -41,7 +42,7 @@ pub(super) async fn apply(
 
 /// Deletes the manager's user and role of this name, which ends their keys and sessions on every gateway.
 pub(super) async fn remove(
-    admin: &Admin,
+    admin: &AccessAdmin,
     manager: Manager<'_>,
     name: &str,
 ) -> Result<Outcome, ChangeError> {
@@ -59,7 +60,7 @@ impl<'a> DesiredPrincipal<'a> {
     /// Validates `spec`, and ties each grant to the id of its bucket. A grant without a bucket is left out, so that
     /// it cannot hold up the revocation of others.
     async fn resolve(
-        admin: &Admin,
+        admin: &AccessAdmin,
         manager: Manager<'a>,
         spec: &'a PrincipalSpec,
     ) -> Result<Self, ChangeError> {
@@ -105,7 +106,7 @@ impl<'a> DesiredPrincipal<'a> {
 
     async fn put_user(
         &self,
-        admin: &Admin,
+        admin: &AccessAdmin,
         current: Option<&str>,
         kept: &[String],
     ) -> Result<Outcome, ChangeError> {
@@ -147,7 +148,11 @@ impl<'a> DesiredPrincipal<'a> {
         Ok(outcome)
     }
 
-    async fn put_role(&self, admin: &Admin, trust: &TokenTrust) -> Result<Outcome, ChangeError> {
+    async fn put_role(
+        &self,
+        admin: &AccessAdmin,
+        trust: &TokenTrust,
+    ) -> Result<Outcome, ChangeError> {
         let service = admin.users.service();
         // A role with another trust is replaced, which ends the sessions of those whom it no longer trusts.
         let replacing = service.change_without_barrier(|transaction| {

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
-use cairn_admin::buckets::QuotaLimits;
-use cairn_admin::grants::Level;
+use cairn_access_admin::buckets::QuotaLimits;
+use cairn_access_admin::grants::Level;
 use cairn_identity::{DEFAULT_ACCOUNT, Role, User};
 
 use super::{

@@ -1,6 +1,6 @@
 //! Trust policy of a manager's role.
 
-use cairn_admin::ChangeError;
+use cairn_admin_api::ChangeError;
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, Role, Trust};
 use serde_json::{Value, json};
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Result;
-use cairn_admin::Admin;
+use cairn_access_admin::AccessAdmin;
 use cairn_config::values::DefaultBucket;
 use cairn_runtime::threads;
 use cairn_s3::dialect::Dialect;
@@ -69,7 +69,7 @@ impl Provisioner {
     ///
     /// # Errors
     /// When an entry conflicts with the existing users or buckets.
-    pub fn apply<'a>(&'a self, admin: &'a Admin) -> BoxFuture<'a, Result<()>> {
+    pub fn apply<'a>(&'a self, admin: &'a AccessAdmin) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let plan = self.plan.lock().await;
             log_warnings(&plan);
@@ -80,7 +80,7 @@ impl Provisioner {
 
     /// Reads the files again, applies them, and logs the outcome. If a file is invalid or conflicts with the
     /// existing users or buckets, nothing is changed, and later resets use the previous contents.
-    pub fn reload<'a>(&'a self, admin: &'a Admin) -> BoxFuture<'a, ()> {
+    pub fn reload<'a>(&'a self, admin: &'a AccessAdmin) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             let mut plan = self.plan.lock().await;
             let sources = Arc::clone(&self.sources);
@@ -124,7 +124,7 @@ impl ProvisionerGuard<'_> {
     ///
     /// # Errors
     /// The first step that fails. The earlier steps stay done, and the call can be repeated.
-    pub fn reset<'a>(&'a self, admin: &'a Admin) -> BoxFuture<'a, Result<usize, StepError>> {
+    pub fn reset<'a>(&'a self, admin: &'a AccessAdmin) -> BoxFuture<'a, Result<usize, StepError>> {
         Box::pin(async move {
             let purged = retry(ATTEMPTS_WHILE_RUNNING, || admin.buckets.purge_all()).await;
             let count = purged.map_err(|cause| StepError::new("delete all buckets", cause))?;

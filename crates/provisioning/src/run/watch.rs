@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_admin::Admin;
+use cairn_access_admin::AccessAdmin;
 use cairn_config::Config;
 use cairn_config::toml_file::LEN_MAX;
 use cairn_runtime::metrics::Gauge;
@@ -35,7 +35,7 @@ const PAUSE_MS_MAX: usize = 1000;
 pub struct WatchedFile {
     path: PathBuf,
     dialect: Dialect,
-    admin: Admin,
+    admin: AccessAdmin,
     clock: SharedClock,
     failed: Gauge,
 }
@@ -53,7 +53,7 @@ impl WatchedFile {
     /// Starts applying `cluster.provision_file`, if it is set.
     pub fn start(
         config: &Config,
-        admin: Admin,
+        admin: AccessAdmin,
         clock: SharedClock,
         metrics: &Metrics,
         tasks: &Tasks,

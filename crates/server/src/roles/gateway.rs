@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anyhow::Result;
-use cairn_admin::status::{NotReadyReason, Readiness};
+use cairn_admin_api::status::{NotReadyReason, Readiness};
 use cairn_cli::local_server::s3_url;
 use cairn_engine::WriteProbe;
 use cairn_gateway::Gateway;
@@ -182,7 +182,13 @@ async fn open(
     };
     let gateway = parts.start(vec![s3_address], federation, None, consumers);
     let clock = context.clock.clone();
-    WatchedFile::start(&process.config, admin, clock, &context.metrics, tasks);
+    WatchedFile::start(
+        &process.config,
+        admin.access,
+        clock,
+        &context.metrics,
+        tasks,
+    );
     await_restore(process, &clients).await;
     Ok((gateway, readiness(process, clients, identities)))
 }

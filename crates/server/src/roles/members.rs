@@ -12,11 +12,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_admin::inspect::SelfChecks;
 use cairn_client::TopologyCache;
 use cairn_config::Member;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{Mutex, polling};
+use cairn_status::inspect::SelfChecks;
 use cairn_types::cluster::{MetaNode, Topology};
 use cairn_types::id::ClusterId;
 

@@ -11,8 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use cairn_admin::Monitor;
-use cairn_admin::status::{NotReadyReason, Readiness};
+use cairn_admin_api::status::{NotReadyReason, Readiness};
 use cairn_backup::service::BackupService;
 use cairn_client::MutateError;
 use cairn_config::Config;
@@ -29,6 +28,7 @@ use cairn_process::system::{shutdown, sockets};
 use cairn_rpc::identity::{CallerCheck, CallerIdentity, ClusterCell, RAFT_CALLERS, Role};
 use cairn_rpc::socket::{Dialer, Incoming};
 use cairn_runtime::Tasks;
+use cairn_status::monitor::Monitor;
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::NodeId;
 use cairn_types::namespace::{Refusal, RootMutation};

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use cairn_admin::SelfChecks;
 use cairn_backup::places::disks::{FoundDisks, collect_offers};
 use cairn_backup::restore::last_restore;
 use cairn_client::{MetaClient, TopologyCache};
@@ -14,6 +13,7 @@ use cairn_crypto::KeyRing;
 use cairn_rpc::identity::{self, CallerCheck, claimed_node, claimed_role};
 use cairn_rpc::status::refused;
 use cairn_runtime::{Metrics, Tasks};
+use cairn_status::inspect::SelfChecks;
 use cairn_types::id::NodeId;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use self::directories::{DirectoryContents, RegisteredDisks};
 use anyhow::{Context, Result, bail};
-use cairn_admin::status::{NotReadyReason, Readiness};
+use cairn_admin_api::status::{NotReadyReason, Readiness};
 use cairn_client::{Peers, ShardClient, TopologyCache};
 use cairn_config::Member;
 use cairn_process::nodes::disks::RegisteredStorage;

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
-use cairn_admin::SelfChecks;
 use cairn_config::{Config, Role};
 use cairn_process::certificate::{self, PemFiles};
 use cairn_process::system::sockets::cannot_listen;
@@ -13,6 +12,7 @@ use cairn_rpc::socket::{self, Dialer, Incoming};
 use cairn_rpc::tls::{Credentials, Tls, Validity};
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, SystemClock, Tasks, polling};
+use cairn_status::inspect::SelfChecks;
 
 /// Interval at which the remaining lifetime of the certificate is checked.
 const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(10);

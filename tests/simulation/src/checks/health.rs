@@ -1,7 +1,7 @@
 //! The cluster becomes whole: the status has no problem, every node takes part, and the replicas agree.
 
 use anyhow::{Result, ensure};
-use cairn_admin::status::ClusterStatus;
+use cairn_admin_api::status::ClusterStatus;
 use cairn_config::Role;
 
 use crate::cluster::Cluster;

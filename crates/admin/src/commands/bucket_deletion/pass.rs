@@ -1,5 +1,8 @@
 //! Pass over the versions of a bucket that checks or deletes them, a page at a time.
 
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::steps::Work;
+use cairn_admin_api::units::Time;
 use cairn_s3_client::{Client, Listing, ListingKind, Marker, Object, Request, Version};
 use cairn_types::id::BucketId;
 use cairn_types::name::BucketName;
@@ -8,9 +11,6 @@ use http::StatusCode;
 
 use super::{Position, Stage};
 use crate::commands::Admin;
-use crate::model::error::ChangeError;
-use crate::model::units::Time;
-use crate::steps::Work;
 
 /// Maximum number of versions whose locks are read at the same time.
 const CHECKS_MAX: usize = 32;
@@ -60,7 +60,7 @@ impl<'a> Pass<'a> {
             }
             Err(error) => return Err(error.into()),
         };
-        let now = self.admin.buckets.client().meta().clock().now();
+        let now = self.admin.access.buckets.client().meta().clock().now();
         let lock = match head.retained_until().filter(|end| *end > now) {
             _ if head.has_legal_hold() => "has a legal hold".to_owned(),
             Some(end) => format!("is locked until {}", Time(end.as_millis())),

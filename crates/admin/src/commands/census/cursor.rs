@@ -3,10 +3,10 @@
 //! Its text is a list of ascending blob ids, each of which continues its placement group. The groups after the last
 //! id are not begun, and all others are finished.
 
+use cairn_admin_api::ChangeError;
 use cairn_types::id::{BlobId, PlacementGroupId};
 
 use super::{StepEnd, parse_blob};
-use crate::model::error::ChangeError;
 
 /// Placement groups that a step has yet to begin or to continue.
 pub(super) struct Cursor {

@@ -2,21 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::status::{ClusterStatus, GroupStatus, NodeRole, NodeState, Survival, Writes};
 use cairn_census::placement::{PlannedMove, drain_plan};
 use cairn_census::schedule::{Job, parallelism};
 use cairn_client::Blobs;
 use cairn_client::topology::Layout;
+use cairn_status::inspect::redundancy::survival;
+use cairn_status::inspect::writes::prediction;
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{DiskId, NodeId};
 use cairn_types::storage_class::StorageClass;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::Admin;
-use crate::inspect::redundancy::survival;
-use crate::inspect::writes::prediction;
 use crate::manage::ClusterManager;
-use crate::model::error::ChangeError;
-use crate::model::status::{ClusterStatus, GroupStatus, NodeRole, NodeState, Survival, Writes};
 
 /// Path of the endpoint that returns the [`Outlook`] for a list of names. It changes nothing.
 pub const PATH: &str = "/admin/v1/what-if";

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::steps::{self, TimeLimit, Work};
 use cairn_client::shards::ShardSummary;
 use cairn_client::topology::Layout;
 use cairn_client::{Blobs, QueryError, ShardClient, ShardError};
@@ -12,8 +14,6 @@ use serde::{Deserialize, Serialize};
 use super::{STEP_INTERVAL, STEP_LIST_LEN, parse_blob};
 use crate::commands::Admin;
 use crate::manage::ClusterManager;
-use crate::model::error::ChangeError;
-use crate::steps::{self, TimeLimit, Work};
 
 /// Path of the endpoint that makes one step of the search. It changes nothing.
 pub const STEP_PATH: &str = "/admin/v1/fsck-step";

@@ -1,13 +1,13 @@
 //! Drains after which a single server has too few disks for its profile, and re-encodes all objects.
 
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::units::{Size, counted};
 use cairn_census::planning::default_profile;
+use cairn_status::inspect::disks::capacity::{free_bytes, storable_bytes};
 use cairn_types::id::DiskId;
 
 use crate::commands::Admin;
-use crate::inspect::disks::capacity::{free_bytes, storable_bytes};
 use crate::manage::outlook::Outlook;
-use crate::model::error::ChangeError;
-use crate::model::units::{Size, counted};
 
 /// Returns the warning for such a drain; `None` for any other.
 ///
@@ -56,7 +56,7 @@ pub(super) async fn check(
     };
     // The old shards make room as the objects are re-encoded.
     let least = live().min().unwrap_or(0);
-    let free = free_bytes(&admin.monitor.check().await, leaving);
+    let free = free_bytes(&admin.monitor.status().await, leaving);
     let room = storable_bytes(free.iter().map(|free| free + least).collect(), new);
     // Narrow blobs count for more than their length, and at least for the room that they need afterwards.
     let stored = usage

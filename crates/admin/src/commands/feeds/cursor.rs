@@ -1,5 +1,6 @@
 //! An operator's changes of a consumer's progress: replay, skip, and the reset of the count of missed changes.
 
+use cairn_admin_api::{ChangeError, printable};
 use cairn_client::Feeds;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::feed::{Consumer, ConsumerKind, FeedPage, Position, Progress};
@@ -7,8 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{Selection, select};
 use crate::commands::Admin;
-use crate::model::error::ChangeError;
-use crate::model::printable;
 
 /// Path of the endpoint that takes a [`CursorChange`] and returns a [`CursorMoved`].
 pub const MOVE_PATH: &str = "/admin/v1/move-cursor";
@@ -159,7 +158,7 @@ struct Editor {
 
 impl Editor {
     fn new(admin: &Admin, group: GroupId, consumer: Consumer) -> Self {
-        let feeds = admin.buckets.client().feeds();
+        let feeds = admin.access.buckets.client().feeds();
         Self {
             feeds,
             group,

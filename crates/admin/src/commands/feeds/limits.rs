@@ -1,5 +1,8 @@
 //! Size and limits of a bucket's change feed.
 
+use cairn_access_admin::buckets::{ATTEMPTS, bucket_name, keeps_changing};
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::units::{Seconds, Size};
 use cairn_client::settings::BucketWithSettings;
 use cairn_s3::change_feed::{BYTES_MIN, RETENTION_LIMIT};
 use cairn_types::namespace::FEED_VERSION;
@@ -7,10 +10,7 @@ use cairn_types::namespace::feed::{FeedId, FeedLimits, Stream};
 use cairn_types::settings::SettingChange;
 use serde::{Deserialize, Serialize};
 
-use crate::buckets::{ATTEMPTS, bucket_name, keeps_changing};
 use crate::commands::Admin;
-use crate::model::error::ChangeError;
-use crate::model::units::{Seconds, Size};
 
 /// Path of the endpoint that takes a [`FeedEdit`] and returns a [`FeedStatus`].
 pub const EDIT_PATH: &str = "/admin/v1/edit-feed";
@@ -82,12 +82,13 @@ pub(crate) async fn edit(admin: &Admin, edit: FeedEdit) -> Result<FeedStatus, Ch
     edit.check()?;
     let name = bucket_name(&edit.bucket)?;
     for _ in 0..ATTEMPTS {
-        let current = admin.buckets.require(&name).await?;
+        let current = admin.access.buckets.require(&name).await?;
         let limits = edit.apply(current.settings.feed);
         if limits == current.settings.feed {
             return describe(admin, &current).await;
         }
         if admin
+            .access
             .buckets
             .store(&current, &[SettingChange::Feed(limits)])
             .await?
@@ -103,7 +104,7 @@ pub(crate) async fn edit(admin: &Admin, edit: FeedEdit) -> Result<FeedStatus, Ch
 }
 
 async fn describe(admin: &Admin, current: &BucketWithSettings) -> Result<FeedStatus, ChangeError> {
-    let feeds = admin.buckets.client().feeds();
+    let feeds = admin.access.buckets.client().feeds();
     let group = current.bucket.group_of("");
     let feed = FeedId {
         bucket: current.bucket.bucket,

@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::steps::{self, TimeLimit, Work};
 use cairn_client::MutateError;
 use cairn_keys::{KeyError, Keys, ResealedPage};
 use cairn_types::id::{BucketId, GroupId};
@@ -14,8 +16,6 @@ use cairn_types::namespace::{ENCRYPTION_VERSION, Refusal};
 use serde::{Deserialize, Serialize};
 
 use crate::commands::Admin;
-use crate::model::error::ChangeError;
-use crate::steps::{self, TimeLimit, Work};
 
 /// Path of the endpoint that takes a [`Resealing`], and returns it after one more step.
 pub const STEP_PATH: &str = "/admin/v1/reseal-step";
@@ -67,7 +67,7 @@ pub(crate) async fn step(admin: &Admin, state: Resealing) -> Result<Resealing, C
         .to_owned();
     admin.keys.check(&name).await?;
     let mut ranges = BTreeSet::new();
-    for entry in admin.buckets.entries().await? {
+    for entry in admin.access.buckets.entries().await? {
         ranges.extend(entry.ranges.iter().map(|range| (entry.bucket, range.group)));
     }
     let mut pass = Pass {

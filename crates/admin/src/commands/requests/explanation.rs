@@ -1,10 +1,10 @@
 //! Words for a request and its phases, which the terminal and the console share.
 
+use cairn_admin_api::printable;
+use cairn_admin_api::units::Micros;
 use cairn_request_log::Phase;
 
 use super::{GatewayRequest, KeptRequests};
-use crate::model::printable;
-use crate::model::units::Micros;
 
 /// Returns what a request does during a phase, as the end of a sentence.
 pub const fn meaning(phase: Phase) -> &'static str {

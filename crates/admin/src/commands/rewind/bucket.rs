@@ -1,5 +1,6 @@
 //! Access to the bucket of a rewind.
 
+use cairn_access_admin::buckets::BucketAdmin;
 use cairn_client::settings::BucketWithSettings;
 use cairn_policy::ownership::Ownership;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;
@@ -10,7 +11,6 @@ use cairn_types::version::Versioning;
 
 use super::caller::Caller;
 use super::error::RewindError;
-use crate::buckets::BucketAdmin;
 
 /// Bucket with versioning enabled, as one caller reaches it.
 pub(super) struct Bucket<'a> {

@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_admin_api::peer::{self, Console, Lines, NO_RESPONSE};
+use cairn_admin_api::status::NodeStatus;
 use cairn_request_log::TraceFilter;
 use cairn_runtime::Mutex;
+use cairn_status::monitor::Monitor;
 use futures::stream::{BoxStream, SelectAll};
 use futures::{StreamExt, stream};
 use tokio::time::{sleep, timeout};
 
 use super::{PROCESS_PATH, SILENCE_TIMEOUT, TraceEvent};
 use crate::commands::gather::{DUPLICATE, MissingProcess, PROCESS_TIMEOUT, locate, reason_of};
-use crate::model::status::NodeStatus;
-use crate::monitor::Monitor;
-use crate::peer::{self, Console, Lines, NO_RESPONSE};
 
 /// Pause between two searches for gateways that are new or missing.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,12 +1,12 @@
 //! Upload of a website's files through the admin API, with the content types that browsers need.
 
 use bytes::Bytes;
+use cairn_access_admin::buckets::bucket_name;
+use cairn_admin_api::ChangeError;
 use cairn_s3_client::{Object, Retries};
 use serde::{Deserialize, Serialize};
 
-use crate::buckets::bucket_name;
 use crate::commands::Admin;
-use crate::model::error::ChangeError;
 
 /// Path of the endpoint that takes the result of [`FileHead::with_content`], and returns the [`FileHead`].
 pub const UPLOAD_PATH: &str = "/admin/v1/publish-file";

@@ -1,5 +1,7 @@
 //! Stored settings that concern a website, and their changes.
 
+use cairn_access_admin::buckets::public::{INDEX, SitePolicy, with_blocks};
+use cairn_admin_api::ChangeError;
 use cairn_policy::ownership::Ownership;
 use cairn_policy::policy::{Attachment, Policy};
 use cairn_policy::public_access::PublicAccessBlock;
@@ -12,8 +14,6 @@ use cairn_types::settings::{BucketPolicy, BucketSettings, Document, DocumentKind
 use serde_json::Value;
 
 use super::Publication;
-use crate::buckets::public::{INDEX, SitePolicy, with_blocks};
-use crate::model::error::ChangeError;
 
 pub(super) struct SiteSettings<'a> {
     name: &'a BucketName,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
-use cairn_admin::units::Time;
+use cairn_admin_api::units::Time;
 use cairn_meta::{VersionLock, VersionedFile};
 use futures::{FutureExt, StreamExt, TryStreamExt, future, stream};
 use serde::{Deserialize, Serialize};

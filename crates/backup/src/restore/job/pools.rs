@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_admin::units::{Size, counted};
+use cairn_admin_api::units::{Size, counted};
 use cairn_census::planning::{of_class, present_disks};
 use cairn_census::restore::{FormerClass, RestorePlan, RestoreState};
 use cairn_census::storage_classes::{MappingError, map_to_pool};

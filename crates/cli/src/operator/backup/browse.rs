@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use cairn_admin::partial_restore::{LIST_PATH, ListRequest, Listing};
-use cairn_admin::printable;
-use cairn_admin::units::{Size, Time};
+use cairn_admin_api::partial_restore::{LIST_PATH, ListRequest, Listing};
+use cairn_admin_api::printable;
+use cairn_admin_api::units::{Size, Time};
 use clap::Args;
 
 use crate::operator::{Cli, request};

@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use cairn_admin::backup::{POINTS_PATH, PointList, PointSummary, PointsRequest};
-use cairn_admin::units::{Size, Time};
+use cairn_admin_api::backup::{POINTS_PATH, PointList, PointSummary, PointsRequest};
+use cairn_admin_api::units::{Size, Time};
 
 use crate::operator::Cli;
 use crate::operator::wait::request;

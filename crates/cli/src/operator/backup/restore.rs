@@ -4,12 +4,12 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_admin::partial_restore::{
+use cairn_admin_api::partial_restore::{
     Action, Change, Plan, Restore, STEP_PATH, Step, StepRequest, Totals,
 };
-use cairn_admin::peer::CommandError;
-use cairn_admin::printable;
-use cairn_admin::units::{Size, Time};
+use cairn_admin_api::peer::CommandError;
+use cairn_admin_api::printable;
+use cairn_admin_api::units::{Size, Time};
 use clap::Args;
 use serde::Serialize;
 

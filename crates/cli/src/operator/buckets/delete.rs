@@ -6,7 +6,7 @@ use anyhow::{Result, bail, ensure};
 use cairn_admin::bucket_deletion::{
     Position, REVIEW_PATH, Review, ReviewRequest, STEP_PATH, Stage, Step,
 };
-use cairn_admin::units::{Size, counted, listed};
+use cairn_admin_api::units::{Size, counted, listed};
 use clap::Args;
 use serde::Serialize;
 

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use cairn_admin::links::{Link, LinkRequest, PATH, SECONDS_MAX, is_local};
-use cairn_admin::units::{Size, Time};
+use cairn_admin_api::units::{Size, Time};
 use cairn_config::{BaseUrl, Period};
 use clap::Args;
 

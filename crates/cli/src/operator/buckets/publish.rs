@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 use cairn_admin::links::is_local;
-use cairn_admin::units::{Size, counted, listed};
 use cairn_admin::website::{
     ERROR_PAGE, PUBLISH_PATH, Publication, Site, UNPUBLISH_PATH, Withdrawal, Withdrawn,
 };
+use cairn_admin_api::units::{Size, counted, listed};
 use clap::Args;
 use serde::Serialize;
 

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cairn_admin::units::Size;
 use cairn_admin::website::{FILE_LEN_MAX, FileHead, UPLOAD_PATH};
+use cairn_admin_api::units::Size;
 use cairn_types::name::ObjectKey;
 use http::Method;
 

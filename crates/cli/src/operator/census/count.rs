@@ -3,7 +3,7 @@
 use cairn_admin::census::affected::AffectedBlob;
 use cairn_admin::census::strays::{self, Position, Strays};
 use cairn_admin::census::{STEP_PATH, Scope, Step, StepEnd, StepRequest};
-use cairn_admin::peer::{AdminClient, CommandError};
+use cairn_admin_api::peer::{AdminClient, CommandError};
 use cairn_census::{Census, Tally};
 use cairn_types::time::Timestamp;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use cairn_admin::grants::{Access, Grant, OtherAccess, Person, Right};
-use cairn_admin::printable::{self, quote};
+use cairn_access_admin::grants::{Access, Grant, OtherAccess, Person, Right};
+use cairn_admin_api::printable::{self, quote};
 
 use crate::text::Table;
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_admin::import::{CHANGE_PATH, PLAN_PATH, START_PATH, STATUS_PATH, SURVEY_PATH};
-use cairn_admin::printable;
-use cairn_admin::units::counted;
+use cairn_admin_api::printable;
+use cairn_admin_api::units::counted;
 use cairn_config::Period;
 use cairn_import::control::{
     Action, ChangeRequest, ImportStatus, Imports, Plan, PlanRequest, PlannedBucket, Source,

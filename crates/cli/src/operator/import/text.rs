@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use cairn_admin::printable;
-use cairn_admin::units::{Seconds, Size, Time, counted};
+use cairn_admin_api::printable;
+use cairn_admin_api::units::{Seconds, Size, Time, counted};
 use cairn_import::control::{ImportStatus, Imports, Plan};
 use cairn_import::{Pass, Phase, Problem, Proofs, Skip, Tally};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use cairn_admin::status::{ClusterStatus, Finding};
-use cairn_admin::units::{Time, counted};
+use cairn_admin_api::status::{ClusterStatus, Finding};
+use cairn_admin_api::units::{Time, counted};
 
 use super::SHORT_LEN;
 

@@ -1,9 +1,9 @@
 //! First lines of the status: the losses that are survived, the space that is left, and the directories of a server.
 
-use cairn_admin::status::{
+use cairn_admin_api::status::{
     BackupActivity, ClusterStatus, DirectoryStatus, DiskStateName, ServerStatus, Survival,
 };
-use cairn_admin::units::{Roughly, Size, Time, counted};
+use cairn_admin_api::units::{Roughly, Size, Time, counted};
 
 use super::tables::disk_state;
 use crate::operator::backup::time_left;

@@ -1,10 +1,10 @@
 //! Tables and units in the text output of `cairn admin`.
 
-use cairn_admin::status::{
+use cairn_admin_api::status::{
     ClusterStatus, DiskStatus, GroupBacklog, GroupStatus, MasterKeyState, MasterKeyStatus,
     NodeStatus, ReplicaStatus,
 };
-use cairn_admin::units::{Size, Time, counted};
+use cairn_admin_api::units::{Size, Time, counted};
 use cairn_types::cluster::DiskCondition;
 
 use crate::text::Table;

@@ -78,8 +78,9 @@ impl Siblings {
 /// Replaces everything that Windows rejects, drops or interprets, which includes the names `.` and `..`, and the
 /// characters that change the direction of text.
 fn portable(segment: &str) -> String {
-    let is_forbidden =
-        |letter: char| cairn_admin::printable::is_unsafe(letter) || r#"\:*?"<>|"#.contains(letter);
+    let is_forbidden = |letter: char| {
+        cairn_admin_api::printable::is_unsafe(letter) || r#"\:*?"<>|"#.contains(letter)
+    };
     let kept = segment.trim_end_matches(['.', ' ']);
     let name = kept.replace(is_forbidden, "_") + &"_".repeat(segment.len() - kept.len());
     let stem = name

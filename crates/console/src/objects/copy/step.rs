@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_admin::steps::{self, TimeLimit, Work};
+use cairn_admin_api::steps::{self, TimeLimit, Work};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 

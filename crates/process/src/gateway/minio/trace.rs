@@ -5,10 +5,10 @@ mod function_names;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cairn_admin::printable;
 use cairn_admin::requests::{GatewayRequest, TraceFilter};
 use cairn_admin::trace::{TraceEvent, Tracer};
-use cairn_admin::units::{Micros, counted};
+use cairn_admin_api::printable;
+use cairn_admin_api::units::{Micros, counted};
 use cairn_minio::admin::{StartTrace, TraceLine, TraceOptions};
 use cairn_runtime::SharedClock;
 use cairn_s3::date::format_iso8601;

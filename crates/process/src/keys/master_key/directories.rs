@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Result, bail};
-use cairn_admin::master_key::SecretCounts;
 use cairn_crypto::MasterKey;
+use cairn_master_key::SecretCounts;
 
 use super::copies::Copies;
 use super::file::Content;

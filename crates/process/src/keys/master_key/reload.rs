@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use cairn_admin::SelfChecks;
-use cairn_admin::master_key::{ClusterKeyList, secret_counts};
 use cairn_client::{Accounts, MetaClient};
 use cairn_crypto::{KeyId, KeyRing, MasterKey};
+use cairn_master_key::{ClusterKeyList, secret_counts};
 use cairn_runtime::{Tasks, disk_sleep, polling, threads};
+use cairn_status::inspect::SelfChecks;
 
 use super::copies::Copies;
 use super::file::{self, Content};

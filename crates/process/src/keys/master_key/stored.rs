@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use anyhow::{Result, bail};
-use cairn_admin::master_key::SecretCounts;
 use cairn_crypto::MasterKey;
+use cairn_master_key::SecretCounts;
 
 use super::file::Content;
 

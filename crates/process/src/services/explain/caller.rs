@@ -1,7 +1,7 @@
 //! Finds the caller that the argument `USER` names.
 
-use cairn_admin::ChangeError;
-use cairn_admin::users::Subject;
+use cairn_access_admin::users::Subject;
+use cairn_admin_api::ChangeError;
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityService, Role, User};
 use cairn_policy::{Arn, ArnKind, Identity};
 

@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use cairn_admin::ChangeError;
 use cairn_admin::explain::ConditionKeys;
+use cairn_admin_api::ChangeError;
 use cairn_config::S3Section;
 use cairn_policy::Action;
 use cairn_policy::context::Context;

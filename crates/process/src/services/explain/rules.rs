@@ -1,8 +1,8 @@
 //! The gateway's rules, for the listings of `cairn admin access`.
 
-use cairn_admin::ChangeError;
+use cairn_access_admin::grants::{RuleSource, Rules};
 use cairn_admin::explain::ConditionKeys;
-use cairn_admin::grants::{RuleSource, Rules};
+use cairn_admin_api::ChangeError;
 use cairn_client::settings::BucketWithSettings;
 use cairn_gateway::StoredRules;
 use cairn_policy::Action;

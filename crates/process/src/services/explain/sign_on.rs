@@ -1,6 +1,6 @@
 //! Callers who sign on with a web token or a password.
 
-use cairn_admin::ChangeError;
+use cairn_admin_api::ChangeError;
 use cairn_policy::{Action, Arn, ArnKind, Provider, WebIdentity};
 
 /// Returns a user of the provider that `typed` names; `None` if the request is not a sign-on. The user has no

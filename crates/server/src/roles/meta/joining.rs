@@ -354,7 +354,7 @@ mod tests {
                 tasks: Tasks::new(),
             };
             let role = cairn_config::Role::Meta;
-            let checks = cairn_admin::SelfChecks::default();
+            let checks = cairn_status::inspect::SelfChecks::default();
             let transport =
                 Transport::load(&config, role, &context.metrics, &checks, &context.tasks)
                     .await

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_admin::Medium;
+use cairn_admin_api::Medium;
 use cairn_client::shards::SharedDisk;
 use cairn_runtime::{polling, threads};
 use cairn_storage::Storage;

@@ -1,0 +1,47 @@
+//! Administration of who has access: users and accounts with their keys, buckets with their owners,
+//! grants, and quotas.
+//!
+//! The admin API, the console and provisioning all make their changes through [`AccessAdmin`].
+//! Requests are decided by the crate `policy`, and the records are those of `identity`.
+//!
+//! # Modules
+//!
+//! - `buckets` lists, creates, changes and deletes the buckets of all owners.
+//! - `users` creates, changes and deletes users and the roots of accounts, with their access keys.
+//! - `grants` gives and revokes access to a bucket or a folder, and lists who has access.
+//! - `accounts` deletes an account with all its IAM entities.
+//! - `quotas` reads and changes the quotas of accounts and standalone users.
+
+mod accounts;
+pub mod buckets;
+pub mod grants;
+pub mod quotas;
+pub mod users;
+
+use cairn_admin_api::{ChangeError, upgrade};
+use futures::future::BoxFuture;
+
+use buckets::BucketAdmin;
+use grants::Grants;
+use users::Users;
+
+/// Users, grants and buckets of a store, with the changes that concern several of them.
+#[derive(Clone)]
+pub struct AccessAdmin {
+    /// Manages users and access keys.
+    pub users: Users,
+    /// Edits and lists grants.
+    pub grants: Grants,
+    /// Manages buckets and their quotas.
+    pub buckets: BucketAdmin,
+}
+
+impl AccessAdmin {
+    /// Fails unless this metadata format or a newer one is active.
+    ///
+    /// # Errors
+    /// `Refused` during an upgrade, or `Unavailable`.
+    pub fn require_format(&self, format: u32) -> BoxFuture<'_, Result<(), ChangeError>> {
+        upgrade::require_format(self.buckets.client().meta(), format)
+    }
+}

@@ -1,0 +1,102 @@
+//! Changes of the users that the IAM API has created. Results name such a user by its ARN.
+
+use cairn_admin_api::ChangeError;
+use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityError, Transaction, User};
+use cairn_policy::CanonicalId;
+use futures::future::BoxFuture;
+
+use super::subject::is_iam;
+use super::{Subject, UserChangeResult, UserEdit, Users};
+
+impl Users {
+    /// Deletes all that the IAM API has stored, in all accounts. Standalone users and the roots of accounts stay,
+    /// with their access keys that have no terms. Returns whether there was anything to delete.
+    ///
+    /// # Errors
+    /// All kinds of `ChangeError`. Some entities may have been deleted.
+    pub fn purge_iam(&self) -> BoxFuture<'_, Result<bool, ChangeError>> {
+        Box::pin(async move {
+            let directory = self.directory().await?;
+            let stored = directory
+                .accounts()
+                .entries()
+                .iter()
+                .map(|entry| &entry.account.id);
+            // The records of standalone users go first, because they refer to groups and policies of the root user.
+            let owners = stored.chain([&self.service.config().root.identity.id]);
+            let owners: Vec<_> = owners
+                .filter(|owner| directory.has_records(owner))
+                .collect();
+            for owner in &owners {
+                if let Some(user) = directory.stored_user(owner) {
+                    // Otherwise these keys would outlast their limits.
+                    let removing = self.change_user(user, |transaction, mut user| {
+                        user.keys
+                            .retain(|key| !user.key_terms.contains_key(&key.id));
+                        transaction.put(user)
+                    });
+                    removing.await?;
+                }
+                self.service.delete_records(owner).await?;
+            }
+            Ok(!owners.is_empty())
+        })
+    }
+
+    /// Finds an IAM user by its ARN, or by its name in the default account. A standalone user with this id takes
+    /// precedence.
+    pub fn find_iam<'a>(&self, directory: &'a Directory, name: &str) -> Option<&'a User> {
+        let stored = CanonicalId::parse(name)
+            .ok()
+            .and_then(|id| directory.stored_user(&id));
+        let user = stored
+            .or_else(|| directory.by_arn(name))
+            .or_else(|| directory.find(DEFAULT_ACCOUNT, name));
+        user.filter(|user| self.subject == Subject::User && is_iam(user))
+    }
+
+    pub(super) async fn edit_iam(
+        &self,
+        user: &User,
+        edit: &UserEdit,
+    ) -> Result<UserChangeResult, ChangeError> {
+        if edit.display_name.is_some() || edit.email.is_some() {
+            let reason = "an IAM user has no display name or e-mail address: give it tags through the IAM API";
+            return Err(ChangeError::refused(reason));
+        }
+        let editing = self.change_user(user, |transaction, mut user| {
+            user.is_suspended = edit.suspended.unwrap_or(user.is_suspended);
+            transaction.put(user)
+        });
+        Ok(self.updated(&editing.await?, edit.suspended == Some(!user.is_suspended)))
+    }
+
+    pub(super) async fn remove_iam(&self, user: &User) -> Result<UserChangeResult, ChangeError> {
+        let removing = self.change_user(user, |transaction, user| transaction.delete(&user));
+        Ok(self.deleted(&removing.await?))
+    }
+
+    /// Applies `change` to the latest state of any user. Returns the ARN of an IAM user, or else the id.
+    ///
+    /// # Errors
+    /// All kinds of `ChangeError`.
+    pub async fn change_user(
+        &self,
+        user: &User,
+        change: impl Fn(&mut Transaction<'_>, User) -> Result<(), IdentityError> + Send + Sync,
+    ) -> Result<String, ChangeError> {
+        let changing = self.service.change_without_barrier(|transaction| {
+            let directory = transaction.directory();
+            let deleted =
+                || ChangeError::NoSuch(format!("user {} does not exist", user.entity.name));
+            let latest: &User = directory.get(&user.entity.id).ok_or_else(deleted)?;
+            change(transaction, latest.clone())?;
+            Ok(if is_iam(latest) {
+                directory.arn(latest)
+            } else {
+                latest.entity.name.clone()
+            })
+        });
+        changing.await
+    }
+}

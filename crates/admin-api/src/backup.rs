@@ -1,0 +1,34 @@
+//! Requests that any process sends to the backup of everything. `cairn_backup` serves them beside the root group's
+//! leader, because only metadata nodes can reach the backup's place.
+
+mod points;
+
+use serde::{Deserialize, Serialize};
+
+use crate::partial_restore::{ListRequest, StepRequest};
+
+pub use points::{POINTS_PATH, PointList, PointSummary, PointsRequest};
+
+/// Reason why a leader without a destination refuses a call.
+pub const NO_DESTINATION: &str =
+    "there is no backup of everything: set backup.destination, in a cluster on all metadata nodes";
+
+/// Request to the backup of everything. It travels as JSON, and so does its `Result<_, ChangeError>`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum BackupCall {
+    /// Looks at the place, unless a requested backup is under way. Returns `()`.
+    Look,
+    /// Looks at the place, and repeats a failed backup, after an operator has removed an obstacle. Returns `()`.
+    Resume,
+    /// Stores a request for a backup, and returns its time in milliseconds since 1970.
+    Request {
+        /// Whether all of the new point is read back.
+        verifies: bool,
+    },
+    /// Returns a [`PointList`].
+    Points(PointsRequest),
+    /// Returns a [`crate::partial_restore::Listing`].
+    Browse(ListRequest),
+    /// Returns a [`crate::partial_restore::Step`].
+    RestoreStep(Box<StepRequest>),
+}

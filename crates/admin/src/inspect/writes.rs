@@ -1,4 +1,0 @@
-//! Checks that objects can be written: a `prediction` from the states of the disks, and the gateways' `probes`.
-
-pub(crate) mod prediction;
-pub(super) mod probes;

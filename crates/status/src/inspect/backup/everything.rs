@@ -1,0 +1,198 @@
+//! Findings about the backup of everything. Does no I/O.
+
+use cairn_admin_api::status::{
+    ClusterStatus, Finding, FindingKind, FullBackup, ServerStatus, Subject,
+};
+use cairn_admin_api::units::{listed, span};
+
+/// Time in milliseconds by which a backup may be later than two intervals.
+const GRACE_MS: u64 = 60 * 60 * 1000;
+
+const BACKUP_COMMAND: &str = "cairn admin backup now --wait";
+
+/// Returns the findings of the status: those of the backup itself, and whether one disk holds all copies.
+pub(crate) fn check(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
+    let backup = status.full_backup.iter();
+    let mut findings: Vec<_> = backup.flat_map(|one| check_state(one, now_ms)).collect();
+    let Some(server) = &status.server else {
+        return findings;
+    };
+    // Where a failure has used up the redundancy, that failure is reported instead.
+    let is_degraded =
+        server.directories.len() > 1 && status.findings.iter().any(|one| !one.warning);
+    let survives = status
+        .survives
+        .filter(|_| server.mode.advises_full_backup() && !is_degraded);
+    findings.extend(survives.and_then(|survives| check_exposure(server, survives.disks)));
+    findings
+}
+
+/// Returns the findings about the state of the backup.
+pub fn check_state(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
+    // A quiet store has a warning of its own.
+    if backup.is_quiet {
+        return Vec::new();
+    }
+    let place = &backup.location;
+    if let Some(obstacle) = &backup.obstacle {
+        let message = format!("the backup at {place} cannot begin: {obstacle}");
+        return vec![
+            FindingKind::BackupMisconfigured.about(Subject::Place(place.clone()), message),
+        ];
+    }
+    let mut findings = Vec::from_iter(check_point(backup, now_ms));
+    // A defect, and nothing else in these findings, may quote the error of the last attempt.
+    let is_reported = |error: &&String| {
+        backup
+            .defect
+            .as_ref()
+            .is_some_and(|defect| defect.contains(*error))
+    };
+    if let Some(error) = backup.error.as_ref().filter(|error| !is_reported(error)) {
+        let cause = format!("the backup at {place} has failed: {error}");
+        let finding = FindingKind::BackupStale.about(Subject::Place(place.clone()), cause);
+        findings.push(
+            finding.repeat_cure_with("remove the cause, and make a new backup", BACKUP_COMMAND),
+        );
+    }
+    if let Some(error) = backup.verify_error.as_ref().filter(|_| findings.is_empty()) {
+        let cause = format!("the backup at {place} cannot be read back: {error}");
+        findings.push(
+            FindingKind::BackupFailing
+                .about(Subject::Place(place.clone()), cause)
+                .cure_with(
+                    "check the place, and verify the backup again",
+                    "cairn admin backup verify --wait",
+                ),
+        );
+    }
+    if let Some(obstacle) = &backup.lock_obstacle {
+        let message = match backup.locked_until_ms {
+            Some(_) => format!("the backup at {place} is locked, but {obstacle}"),
+            None => format!("the backup at {place} is not locked: {obstacle}"),
+        };
+        let finding = FindingKind::BackupLock.about(Subject::Place(place.clone()), message);
+        findings.push(
+            finding.repeat_cure_with("remove the cause, and make a new backup", BACKUP_COMMAND),
+        );
+    }
+    findings
+}
+
+fn check_point(backup: &FullBackup, now_ms: u64) -> Option<Finding> {
+    let place = &backup.location;
+    let age = backup.restorable_ms.map(|time| now_ms.saturating_sub(time));
+    let (kind, cause, cure) = match (&backup.defect, age) {
+        (Some(defect), _) if backup.is_unreachable => (
+            FindingKind::BackupStale,
+            format!("the backups are gone from {place}, or cannot be reached: {defect}"),
+            "bring the place back, and make a new backup",
+        ),
+        (Some(defect), _) => (
+            FindingKind::BackupStale,
+            format!("the newest backup at {place} cannot be restored: {defect}"),
+            "a new one starts by itself, so wait for it",
+        ),
+        (None, None) => (
+            FindingKind::BackupMissing,
+            format!("no backup at {place} is known yet"),
+            "wait for the first one",
+        ),
+        (None, Some(age)) if age > 2 * backup.interval_ms + GRACE_MS => (
+            FindingKind::BackupStale,
+            format!("the backup at {place} is {} old", span(age)),
+            "make a new one",
+        ),
+        (None, Some(_)) if !backup.unsaved_imports.is_empty() => (
+            FindingKind::BackupMissing,
+            format!(
+                "the backup at {place} is from before the import of {} ended",
+                listed(&backup.unsaved_imports)
+            ),
+            "keep the source until you have made a new backup",
+        ),
+        // The failure of that backup reports the same, but only until a restart or an election.
+        (None, Some(_)) if backup.unreadable_blobs > 0 && backup.error.is_none() => (
+            FindingKind::BackupStale,
+            format!("the newest backup at {place} lacks objects that could not be read"),
+            "restore or delete those that `cairn admin fsck` lists, and make a new backup",
+        ),
+        (None, Some(_)) => return None,
+    };
+    Some(
+        kind.about(Subject::Place(place.clone()), cause)
+            .cure_with(cure, BACKUP_COMMAND),
+    )
+}
+
+/// Warns if the loss of one disk would leave neither the objects nor a backup of them.
+fn check_exposure(server: &ServerStatus, spare_disks: usize) -> Option<Finding> {
+    let Some(backup) = &server.backup else {
+        let cause = "one failing disk would lose objects, and they have no backup";
+        let cure = "set backup.destination to a directory on another disk or to a bucket, and restart the server";
+        return (spare_disks == 0).then(|| FindingKind::NoBackup.about_store(cause).cure(cure));
+    };
+    let place = &backup.location;
+    let medium = backup.medium.as_ref()?;
+    let beside = server
+        .directories
+        .iter()
+        .filter(|one| one.medium().fails_with(medium));
+    let beside: Vec<_> = beside.map(|one| one.path.clone()).collect();
+    (beside.len() > spare_disks && !backup.is_unreachable).then(|| {
+        let message = format!(
+            "the backup at {place} is on the same disk as {}, so the loss of that disk would take both the objects and their \
+             backup",
+            listed(&beside)
+        );
+        FindingKind::DisksShared.about(Subject::Place(place.clone()), message).cure("set backup.destination to another disk or to a bucket")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_admin_api::status::DirectoryStatus;
+
+    use super::*;
+
+    #[test]
+    fn point_that_lacks_blobs_is_one_finding_with_and_without_the_error_of_its_run() {
+        let kinds = |unreadable_blobs, error: Option<&str>| -> Vec<_> {
+            let backup = FullBackup {
+                restorable_ms: Some(1000),
+                unreadable_blobs,
+                error: error.map(str::to_owned),
+                ..FullBackup::default()
+            };
+            let findings = check_state(&backup, 2000).into_iter();
+            findings.filter_map(|one| one.kind.known()).collect()
+        };
+        assert_eq!(kinds(0, None), []);
+        assert_eq!(kinds(1, None), [FindingKind::BackupStale]);
+        assert_eq!(kinds(1, Some("unreadable")), [FindingKind::BackupStale]);
+    }
+
+    #[test]
+    fn warning_appears_if_one_disk_has_all_copies() {
+        let kind = |devices: &[u64], spare_disks, backup_device: Option<u64>| {
+            let directory = |device: &u64| DirectoryStatus {
+                file_system: Some(*device),
+                ..DirectoryStatus::default()
+            };
+            let server = ServerStatus {
+                directories: devices.iter().map(directory).collect(),
+                backup: backup_device.map(|device| FullBackup {
+                    medium: Some(directory(&device).medium()),
+                    ..FullBackup::default()
+                }),
+                ..ServerStatus::default()
+            };
+            check_exposure(&server, spare_disks)?.kind.known()
+        };
+        assert_eq!(kind(&[1], 0, None), Some(FindingKind::NoBackup));
+        assert_eq!(kind(&[1], 0, Some(1)), Some(FindingKind::DisksShared));
+        assert_eq!(kind(&[1], 0, Some(2)), None);
+        assert_eq!(kind(&[1, 2], 1, None), None);
+        assert_eq!(kind(&[1, 2], 1, Some(2)), None);
+    }
+}

@@ -1,0 +1,95 @@
+//! Parts of a store that its backups do not cover. They are facts, and neither problems nor warnings. Does no I/O.
+
+use std::collections::BTreeSet;
+
+use cairn_admin_api::status::{BackupGap, BackupGapKind, FullBackup};
+use cairn_admin_api::units::listed;
+use cairn_client::topology::Layout;
+use cairn_types::storage_class::StorageClass;
+
+use super::metadata::check_small_objects;
+use crate::inspect::metadata::report::MetadataReport;
+
+/// Returns the gaps, the largest first; none if no metadata node responds.
+pub fn find(
+    layout: &Layout,
+    metadata: &MetadataReport,
+    full: Option<&FullBackup>,
+) -> Vec<BackupGap> {
+    if metadata.nodes().iter().all(|node| node.replicas.is_err()) {
+        return Vec::new();
+    }
+    let mut gaps = match full {
+        Some(full) => of_everything(layout, full),
+        None => vec![without_destination(layout, metadata)],
+    };
+    let message = "the master key, the root keys and the settings: keep a copy of them elsewhere";
+    gaps.push(gap(BackupGapKind::KeysAndSettings, Vec::new(), message));
+    gaps
+}
+
+fn without_destination(layout: &Layout, metadata: &MetadataReport) -> BackupGap {
+    let nodes = if layout.topology().meta_nodes.is_empty() {
+        ""
+    } else {
+        " on all metadata nodes"
+    };
+    let mut views = metadata
+        .nodes()
+        .iter()
+        .filter_map(|node| node.backup.as_ref());
+    let (kind, lack) = match views.next() {
+        None => (
+            BackupGapKind::Metadata,
+            "all objects, buckets and users: set backup.destination",
+        ),
+        Some(view) if view.is_on_disks => (
+            BackupGapKind::Objects,
+            "all objects except small ones inside the metadata, and everything if the disks are lost: set backup.destination",
+        ),
+        Some(_) if check_small_objects(metadata).is_some() => (
+            BackupGapKind::Objects,
+            "all objects, also new small ones: rename backup.url to backup.destination",
+        ),
+        Some(_) => (
+            BackupGapKind::Objects,
+            "all objects except small ones inside the metadata: rename backup.url to backup.destination",
+        ),
+    };
+    gap(kind, Vec::new(), format!("{lack}{nodes}"))
+}
+
+fn of_everything(layout: &Layout, full: &FullBackup) -> Vec<BackupGap> {
+    let mut gaps = Vec::new();
+    let classes = StorageClass::ALL.into_iter();
+    let tiers: BTreeSet<&str> = classes.filter_map(|class| layout.tier_of(class)).collect();
+    let tiers: Vec<String> = tiers.into_iter().map(str::to_owned).collect();
+    if !tiers.is_empty() {
+        let message = format!(
+            "the bytes of objects in the cold tier {}: protect them at the tier's server",
+            listed(&tiers)
+        );
+        gaps.push(gap(BackupGapKind::ColdTiers, tiers, message));
+    }
+    let imports = [full.open_imports.as_slice(), &full.unsaved_imports].concat();
+    if !imports.is_empty() {
+        let message = format!(
+            "the objects that the import of {} had not copied yet: keep its source",
+            listed(&imports)
+        );
+        gaps.push(gap(BackupGapKind::OpenImports, imports, message));
+    }
+    if full.unreadable_blobs > 0 {
+        let message = "the objects that could not be read: see `cairn admin fsck`";
+        gaps.push(gap(BackupGapKind::UnreadableBlobs, Vec::new(), message));
+    }
+    gaps
+}
+
+fn gap(kind: BackupGapKind, names: Vec<String>, message: impl Into<String>) -> BackupGap {
+    BackupGap {
+        kind: kind.into(),
+        names,
+        message: message.into(),
+    }
+}

@@ -1,0 +1,79 @@
+//! Encryption of new objects, from the settings that the gateways report. Does no I/O.
+
+use cairn_admin_api::status::{EncryptionStatus, Finding, FindingKind};
+use cairn_client::reports::ProcessReport;
+use cairn_master_key::share_one_of;
+use cairn_types::namespace::ENCRYPTION_VERSION;
+
+use crate::inspect::processes::list::names_of;
+
+/// Returns whether new objects are encrypted by default; `None` if no gateway runs. Warns if the gateways
+/// differ, which no operator intends.
+pub(crate) fn check(
+    format: u32,
+    gateways: &[ProcessReport],
+) -> Option<(EncryptionStatus, Option<Finding>)> {
+    let first = gateways.first()?;
+    let (reason, is_mixed) = if format < ENCRYPTION_VERSION {
+        (
+            format!("metadata format {ENCRYPTION_VERSION} is not active yet"),
+            false,
+        )
+    } else if gateways.iter().all(|one| !one.is_encryption_enabled) {
+        ("encryption.enabled is false".to_owned(), false)
+    } else if gateways.iter().all(|one| one.master_keys.is_empty()) {
+        ("no gateway has a master key".to_owned(), false)
+    } else if !share_one_of(gateways, &first.master_keys) {
+        ("the gateways have no master key in common".to_owned(), true)
+    } else if let Some(names) = names_of(gateways, |one| !one.is_encryption_enabled) {
+        (format!("encryption.enabled is false on {names}"), true)
+    } else {
+        (String::new(), false)
+    };
+    let finding = is_mixed.then(|| {
+        let message = format!("new objects may be stored unencrypted, because {reason}");
+        FindingKind::EncryptionDiffers
+            .about_store(message)
+            .cure("configure all gateways alike")
+    });
+    let is_on = reason.is_empty();
+    Some((EncryptionStatus { is_on, reason }, finding))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn gateway(is_encryption_enabled: bool, keys: &[u64]) -> ProcessReport {
+        ProcessReport {
+            is_encryption_enabled,
+            master_keys: keys.to_vec(),
+            ..ProcessReport::default()
+        }
+    }
+
+    #[test]
+    fn encryption_is_on_only_if_all_gateways_encrypt_and_only_differences_cause_a_warning() {
+        for (format, gateways, is_on, warns) in [
+            (
+                6,
+                [gateway(true, &[2, 1]), gateway(true, &[1])],
+                true,
+                false,
+            ),
+            (5, [gateway(true, &[1]), gateway(false, &[1])], false, false),
+            (6, [gateway(true, &[]), gateway(true, &[])], false, false),
+            (6, [gateway(false, &[1]), gateway(false, &[])], false, false),
+            (6, [gateway(true, &[1]), gateway(true, &[])], false, true),
+            (6, [gateway(true, &[1]), gateway(true, &[2])], false, true),
+            (6, [gateway(true, &[1]), gateway(false, &[1])], false, true),
+        ] {
+            let (status, finding) = check(format, &gateways).unwrap();
+            assert_eq!(
+                (status.is_on, finding.is_some()),
+                (is_on, warns),
+                "{gateways:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Queries the metadata nodes for their replicas, and the root group for the chosen voters.
+
+use cairn_admin_api::status::STATUS_TIMEOUT;
+use cairn_client::topology::Layout;
+use cairn_client::{MetaClient, WorkRecords};
+use cairn_types::cluster::ChosenVoters;
+use cairn_types::id::GroupId;
+use futures::future::{BoxFuture, join_all};
+use tokio::time::timeout;
+
+use super::report::{MetaNodeReport, MetadataReport};
+
+/// Queries all registered metadata nodes for their replicas. If none is registered, queries the nodes in the
+/// client's list.
+pub fn query_meta_nodes<'a>(
+    meta: &'a MetaClient,
+    layout: &'a Layout,
+) -> BoxFuture<'a, MetadataReport> {
+    Box::pin(async move {
+        let on_record = &layout.topology().meta_nodes;
+        let mut nodes: Vec<_> = on_record
+            .iter()
+            .map(|row| (row.id, Some(row.clone())))
+            .collect();
+        if nodes.is_empty() {
+            let mut known = meta.nodes();
+            known.sort_unstable();
+            nodes.extend(known.into_iter().map(|id| (id, None)));
+        }
+        let reports = nodes.into_iter().map(|(id, row)| async move {
+            let status = meta.node_status(id).await;
+            let reported = status.as_ref().ok();
+            MetaNodeReport {
+                id,
+                row,
+                disk: reported.and_then(|status| status.disk.clone()),
+                backup: reported.and_then(|status| status.backup.clone()),
+                full_backup: reported
+                    .and_then(|status| serde_json::from_slice(&status.full_backup).ok()),
+                alerts: reported.and_then(|status| serde_json::from_slice(&status.alerts).ok()),
+                scrub: reported.and_then(|status| status.scrub.clone()),
+                replicas: status.map(|status| status.replicas),
+            }
+        });
+        MetadataReport::new(join_all(reports).await)
+    })
+}
+
+/// Returns the operator's choice of voters; `None` if the root group does not respond in time.
+pub fn chosen_voters(meta: &MetaClient) -> BoxFuture<'_, Option<ChosenVoters>> {
+    Box::pin(async move {
+        let reading = async {
+            if !meta.has_maintenance().await? {
+                return Ok(ChosenVoters::default());
+            }
+            WorkRecords::new(meta.clone()).chosen_voters().await
+        };
+        timeout(STATUS_TIMEOUT, reading).await.ok()?.ok()
+    })
+}
+
+/// Returns the root group and all data groups.
+pub fn all_groups(layout: &Layout) -> impl Iterator<Item = GroupId> {
+    let data = layout.topology().data_groups.iter().copied();
+    std::iter::once(GroupId::ROOT).chain(data)
+}
