@@ -1,42 +1,46 @@
 //! Bodies of requests and responses, as a server reads and writes them.
 
-use http::StatusCode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::error::ChangeError;
+use crate::error_code::ErrorCode;
 
-/// Status and body of an error response.
-pub type ErrorResponse = (StatusCode, String);
+/// Error as the admin API sends it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ErrorResponse {
+    /// Kind of the error, from which the HTTP status follows.
+    pub code: ErrorCode,
+    /// Line for people, which is the body.
+    pub text: String,
+}
+
+impl ErrorResponse {
+    /// Creates an error with a line of text.
+    pub fn new(code: ErrorCode, text: impl Into<String>) -> Self {
+        let text = text.into();
+        Self { code, text }
+    }
+}
+
+impl From<ChangeError> for ErrorResponse {
+    fn from(error: ChangeError) -> Self {
+        Self::new(error.code(), error.to_string())
+    }
+}
 
 /// Parses the JSON body of a request.
 ///
 /// # Errors
-/// A response with the status 400.
+/// `InvalidBody`.
 pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorResponse> {
     serde_json::from_slice(body).map_err(|error| {
         let reason = format!("invalid body: {error}");
-        (StatusCode::BAD_REQUEST, reason)
+        ErrorResponse::new(ErrorCode::InvalidBody, reason)
     })
-}
-
-/// Returns the HTTP status with which the admin API reports an error.
-pub fn status_of(error: &ChangeError) -> StatusCode {
-    match error {
-        ChangeError::NoSuch(_) => StatusCode::NOT_FOUND,
-        ChangeError::Refused(_) => StatusCode::CONFLICT,
-        ChangeError::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
-        ChangeError::Incomplete(_) => StatusCode::GATEWAY_TIMEOUT,
-    }
 }
 
 /// Returns the indented JSON with which the admin API reports a result.
 pub fn json_of(done: &impl Serialize) -> String {
     serde_json::to_string_pretty(done).expect("a report has only strings for keys")
-}
-
-impl From<ChangeError> for ErrorResponse {
-    fn from(error: ChangeError) -> Self {
-        (status_of(&error), error.to_string())
-    }
 }

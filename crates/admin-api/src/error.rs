@@ -9,6 +9,8 @@ use cairn_s3_client::Cause;
 use cairn_types::outcome::Outcome;
 use serde::{Deserialize, Serialize};
 
+use crate::error_code::ErrorCode;
+
 /// Error of a cluster change. Each message is one line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ChangeError {
@@ -24,12 +26,26 @@ pub enum ChangeError {
     /// The change is not complete or its outcome is unknown. It may still be applied.
     #[error("{0}")]
     Incomplete(String),
+    /// Only a gateway can serve the request, and this process has another role. Nothing was changed.
+    #[error("this command needs the console of a running gateway")]
+    NeedsGateway,
 }
 
 impl ChangeError {
     /// Creates `Refused` with the text of `reason`.
     pub fn refused(reason: impl Display) -> Self {
         Self::Refused(reason.to_string())
+    }
+
+    /// Returns the code with which the admin API reports the error.
+    pub const fn code(&self) -> ErrorCode {
+        match self {
+            Self::NoSuch(_) => ErrorCode::NoSuch,
+            Self::Refused(_) => ErrorCode::Refused,
+            Self::Unavailable(_) => ErrorCode::Unavailable,
+            Self::Incomplete(_) => ErrorCode::Incomplete,
+            Self::NeedsGateway => ErrorCode::NeedsGateway,
+        }
     }
 }
 
@@ -95,6 +111,3 @@ impl From<IdentityError> for ChangeError {
         }
     }
 }
-
-/// Response of other roles to a request that only a gateway can serve.
-pub const NEEDS_GATEWAY: &str = "this command needs the console of a running gateway";

@@ -7,6 +7,7 @@
 //!
 //! No module imports one that is listed after it.
 //!
+//! - `error_code` defines the codes by which a client distinguishes errors.
 //! - `error` defines [`ChangeError`], the error of every command.
 //! - `bodies` parses the body of a request, and writes those of results and errors.
 //! - `upgrade` refuses a command until its metadata format is active.
@@ -25,6 +26,7 @@
 pub mod backup;
 pub mod bodies;
 mod error;
+mod error_code;
 pub mod json;
 mod medium;
 pub mod partial_restore;
@@ -36,5 +38,6 @@ pub mod steps;
 pub mod units;
 pub mod upgrade;
 
-pub use error::{ChangeError, NEEDS_GATEWAY};
+pub use error::ChangeError;
+pub use error_code::ErrorCode;
 pub use medium::Medium;

@@ -2,6 +2,7 @@
 
 mod client;
 mod console;
+mod earlier_releases;
 pub mod gzip;
 mod lines;
 
@@ -13,11 +14,14 @@ use bytes::Bytes;
 use cairn_policy::SecretKey;
 use cairn_s3::auth::{Purpose, sign_request};
 use cairn_types::time::Timestamp;
+use cairn_types::word::Word;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
-use http::{HeaderValue, Method, Request, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
+
+use crate::error_code::ErrorCode;
 
 pub use client::AdminClient;
 pub use console::Console;
@@ -82,6 +86,8 @@ pub enum CommandError {
     Refused {
         /// HTTP status.
         status: StatusCode,
+        /// Kind of the error; `None` if the response has none that this release defines, as that of a proxy.
+        code: Option<ErrorCode>,
         /// Response body.
         text: String,
     },
@@ -97,14 +103,23 @@ impl CommandError {
     #[must_use]
     pub fn explain_old(self) -> Self {
         match self {
-            Self::Refused { status, text }
-                if status == StatusCode::METHOD_NOT_ALLOWED || text.starts_with("unknown path") =>
+            Self::Refused { status, code, .. }
+                if status == StatusCode::METHOD_NOT_ALLOWED
+                    || code == Some(ErrorCode::UnknownPath) =>
             {
                 let text = "it runs an earlier release, which lacks this command: finish the upgrade first";
                 let text = text.to_owned();
-                Self::Refused { status, text }
+                Self::Refused { status, code, text }
             }
             error => error,
+        }
+    }
+
+    /// Returns the code of an error that the server has sent.
+    pub const fn code(&self) -> Option<ErrorCode> {
+        match self {
+            Self::Refused { code, .. } => *code,
+            _ => None,
         }
     }
 
@@ -178,9 +193,8 @@ impl Signer {
             let request = self.sign(console, request, now);
             within(console, RESPONSE_TIMEOUT, async {
                 let response = console.client.open(request).await?;
-                let status = response.status();
-                let mut body = response.into_body();
-                if status.is_success() {
+                let (head, mut body) = response.into_parts();
+                if head.status.is_success() {
                     return Ok(Ok(Lines::new(console.to_string(), body)));
                 }
                 let mut text = Vec::new();
@@ -189,7 +203,7 @@ impl Signer {
                 {
                     text.extend_from_slice(&piece);
                 }
-                Ok(Err(refused(status, &text)))
+                Ok(Err(refused(head.status, &head.headers, &text)))
             })
             .await?
         })
@@ -267,7 +281,11 @@ async fn send(
     if response.status().is_success() {
         return Ok(response.into_body());
     }
-    Err(refused(response.status(), response.body()))
+    Err(refused(
+        response.status(),
+        response.headers(),
+        response.body(),
+    ))
 }
 
 /// Runs an exchange with a process, which counts as unreachable if that fails or takes too long.
@@ -286,9 +304,13 @@ async fn within<T>(
         .map_err(|error| unreachable(error.to_string()))
 }
 
-fn refused(status: StatusCode, body: &[u8]) -> CommandError {
+fn refused(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> CommandError {
     let text = String::from_utf8_lossy(body).trim().to_owned();
-    CommandError::Refused { status, text }
+    let code = match headers.get(ErrorCode::HEADER) {
+        Some(word) => word.to_str().ok().and_then(ErrorCode::from_word),
+        None => earlier_releases::code_of(status, &text),
+    };
+    CommandError::Refused { status, code, text }
 }
 
 /// Returns the query string that carries the SHA-256 of `body`, so that the signature covers the body.
@@ -316,6 +338,59 @@ pub fn console_of<'a>(console: &'a str, address: &'a str) -> BoxFuture<'a, Optio
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn error_of(status: u16, word: Option<&'static str>, body: &str) -> CommandError {
+        let mut headers = HeaderMap::new();
+        if let Some(word) = word {
+            headers.insert(ErrorCode::HEADER, HeaderValue::from_static(word));
+        }
+        let status = StatusCode::from_u16(status).unwrap();
+        refused(status, &headers, body.as_bytes())
+    }
+
+    #[test]
+    fn code_in_the_header_holds_whatever_the_text_is() {
+        for (status, word, body, expected) in [
+            (403, "wrong-key", "other words", Some(ErrorCode::WrongKey)),
+            (404, "unknown-path", "", Some(ErrorCode::UnknownPath)),
+            (404, "no-such", "unknown path /a", Some(ErrorCode::NoSuch)),
+            (503, "starting", "", Some(ErrorCode::Starting)),
+            (503, "needs-gateway", "", Some(ErrorCode::NeedsGateway)),
+            (503, "word-of-a-later-release", "starting", None),
+        ] {
+            let error = error_of(status, Some(word), body);
+            assert_eq!(error.code(), expected, "{word}");
+        }
+    }
+
+    #[test]
+    fn errors_of_earlier_releases_get_their_code_from_the_text() {
+        let needs_gateway = "this command needs the console of a running gateway\n";
+        for (status, body, expected) in [
+            (403, "InvalidAccessKeyId: …\n", Some(ErrorCode::WrongKey)),
+            (403, "SignatureDoesNotMatch: …\n", Some(ErrorCode::WrongKey)),
+            (403, "RequestTimeTooSkewed: …\n", None),
+            (404, "unknown path; …\n", Some(ErrorCode::UnknownPath)),
+            (409, "unknown path\n", None),
+            (503, "starting\n", Some(ErrorCode::Starting)),
+            (503, needs_gateway, Some(ErrorCode::NeedsGateway)),
+            (503, "the root group has no reachable leader\n", None),
+        ] {
+            assert_eq!(error_of(status, None, body).code(), expected, "{body}");
+        }
+    }
+
+    #[test]
+    fn only_a_missing_endpoint_is_explained_as_an_earlier_release() {
+        let explained = |status, word| {
+            let error = error_of(status, Some(word), "unknown path /a");
+            error.explain_old().to_string()
+        };
+
+        assert!(explained(404, "unknown-path").contains("an earlier release"));
+        assert!(explained(405, "method-not-allowed").contains("an earlier release"));
+        assert_eq!(explained(404, "no-such"), "unknown path /a");
+    }
 
     #[test]
     fn query_contains_the_hash_of_the_body() {

@@ -45,7 +45,8 @@ pub mod website;
 use std::sync::Arc;
 
 use cairn_access_admin::AccessAdmin;
-use cairn_admin_api::{ChangeError, NEEDS_GATEWAY};
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::bodies::ErrorResponse;
 use cairn_keys::Keys;
 use cairn_master_key::MasterKeys;
 use cairn_replication::Replication;
@@ -59,9 +60,9 @@ use explain::Explainer;
 pub use gather::MissingProcess;
 use iam::IamHandler;
 
-/// Function that verifies the signature of an admin request. The error text is the response body.
+/// Function that verifies the signature of an admin request.
 pub type Authenticate =
-    Arc<dyn Fn(&http::request::Parts) -> Result<(), String> + Send + Sync + 'static>;
+    Arc<dyn Fn(&http::request::Parts) -> Result<(), ErrorResponse> + Send + Sync + 'static>;
 
 /// Function from the name of a bucket to the address of its website; `None` if the gateway serves no websites.
 pub type WebsiteUrl = Box<dyn Fn(&str) -> Option<String> + Send + Sync>;
@@ -118,7 +119,6 @@ pub struct Outbound {
 impl Admin {
     /// Returns the gateway's clients. The error lets `cairn admin` try its next console.
     pub(crate) fn outbound(&self) -> Result<&Outbound, ChangeError> {
-        let unavailable = || ChangeError::Unavailable(NEEDS_GATEWAY.to_owned());
-        self.outbound.as_deref().ok_or_else(unavailable)
+        self.outbound.as_deref().ok_or(ChangeError::NeedsGateway)
     }
 }

@@ -16,6 +16,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use cairn_admin_api::ErrorCode;
 use cairn_admin_api::bodies::{ErrorResponse, json_of};
 use cairn_admin_api::peer::gzip;
 use cairn_admin_api::status::{NotReadyReason, Readiness};
@@ -33,7 +34,9 @@ use api::{Reach, Route};
 pub use controls::{ControlHandler, FAULTS_PATH, RESET_PATH};
 pub use local::LocalCall;
 pub use messages::text;
-use messages::{admit, compressed_response, read_change, response, with_type};
+use messages::{
+    admit, compressed_response, error_response, read_change, response, starting, with_type,
+};
 pub use metrics_access::MetricsAccess;
 use pages::MountedPages;
 pub use pages::{PageBody, Pages, Peer, Transport, page_body};
@@ -150,15 +153,13 @@ impl AdminListener {
             return match self.run(route, request, tasks).await {
                 Some(Ok(json)) if accepts_gzip => compressed_response(json).await,
                 Some(result) => response(result),
-                None => text(StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
+                None => response(Err(starting())),
             };
         }
         if path.starts_with(CONTROLS_PREFIX) {
             return match self.controls.get() {
                 Some(handler) => controls::respond(handler, request).await,
-                None if self.mode.routes_test_controls() => {
-                    text(StatusCode::SERVICE_UNAVAILABLE, "starting\n")
-                }
+                None if self.mode.routes_test_controls() => response(Err(starting())),
                 None => text(
                     StatusCode::NOT_FOUND,
                     "only `cairn dev` has test controls, and this process belongs to a cluster\n",
@@ -166,10 +167,7 @@ impl AdminListener {
             };
         }
         if request.method() != Method::GET && request.method() != Method::HEAD {
-            return text(
-                StatusCode::METHOD_NOT_ALLOWED,
-                "only GET and HEAD are allowed\n",
-            );
+            return error_response(ErrorCode::MethodNotAllowed, "only GET and HEAD are allowed");
         }
         match path {
             "/" => text(StatusCode::OK, self.welcome()),
@@ -191,9 +189,10 @@ impl AdminListener {
             _ if self.mode.serves_foreign_health_paths() && HEALTH_ALIASES.contains(&path) => {
                 readiness("ready\n", (self.probe)())
             }
-            _ => text(
-                StatusCode::NOT_FOUND,
-                "unknown path; available: /-/live, /-/ready, /-/writable, /-/healthy, /metrics, /admin/v1/status, /admin/v1/users, /admin/v1/buckets\n",
+            // Clients of earlier releases compare the first two words.
+            _ => error_response(
+                ErrorCode::UnknownPath,
+                "unknown path; available: /-/live, /-/ready, /-/writable, /-/healthy, /metrics, /admin/v1/status, /admin/v1/users, /admin/v1/buckets",
             ),
         }
     }

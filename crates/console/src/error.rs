@@ -195,10 +195,8 @@ impl From<ChangeError> for PageError {
     fn from(error: ChangeError) -> Self {
         match error {
             ChangeError::Unavailable(cause) => Self::unavailable(cause),
-            error => Self::of_admin(
-                cairn_admin_api::bodies::status_of(&error),
-                &error.to_string(),
-            ),
+            ChangeError::NeedsGateway => Self::unavailable(error.to_string()),
+            error => Self::of_admin(error.code().status(), &error.to_string()),
         }
     }
 }

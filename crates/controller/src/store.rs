@@ -184,6 +184,7 @@ impl Store {
             Err(CommandError::Refused {
                 status: StatusCode::BAD_REQUEST | StatusCode::CONFLICT,
                 text,
+                ..
             }) => Problem::new(Reason::Refused, text),
             Err(error) => {
                 self.is_away = matches!(error, CommandError::Unreachable { .. });

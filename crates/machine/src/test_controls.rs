@@ -11,7 +11,6 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use cairn_admin::Admin;
 use cairn_admin::listener::{FAULTS_PATH, RESET_PATH};
-use cairn_admin_api::bodies::status_of;
 use cairn_admin_api::peer::signed_query;
 use cairn_gateway::ControlHandler;
 use cairn_gateway::faults::{Faults, Rule};
@@ -112,7 +111,7 @@ impl TestControls {
             return Ok(());
         }
         (self.admin.authenticate)(parts)
-            .map_err(|reason| forbidden(&format!("{reason}; {NO_KEYS}")))?;
+            .map_err(|error| forbidden(&format!("{}; {NO_KEYS}", error.text)))?;
         // The signature covers the query but not the body, so the query must contain the hash of the body.
         match parts.uri.query() {
             None if body.is_empty() => Ok(()),
@@ -136,7 +135,7 @@ impl TestControls {
             // As in S3 requests, an additional root key stops working when a stored user has the same key.
             Some((_, (key, _))) => match self.admin.access.users.has_key(key).await {
                 Ok(is_taken) => Ok(!is_taken),
-                Err(error) => Err(Failure::new(status_of(&error), error.to_string())),
+                Err(error) => Err(Failure::new(error.code().status(), error.to_string())),
             },
         }
     }
@@ -165,7 +164,7 @@ impl TestControls {
             }
             Err(error) => {
                 tracing::warn!(%error, "failed to reset the store");
-                Err(Failure::new(status_of(&error.cause), error.to_string()))
+                Err(Failure::new(error.cause.code().status(), error.to_string()))
             }
         }
     }

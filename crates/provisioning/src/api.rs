@@ -114,7 +114,7 @@ mod tests {
             ),
         ] {
             let served = serve(&cluster.admin, ProvisionCall::Apply, body.as_bytes()).await;
-            assert_eq!(served.unwrap_err().0, expected, "{body}");
+            assert_eq!(served.unwrap_err().code.status(), expected, "{body}");
         }
     }
 }

@@ -199,8 +199,14 @@ mod tests {
             ("info,cairn_logging=debug", "cairn_request_log=debug,"),
             ("info,cairn_admin::manage=off", ""),
             ("cairn_admin::listener=off", "cairn_provisioning::api=off,"),
-            ("cairn_admin::commands", "cairn_provisioning::apply,cairn_access_admin::quotas,"),
-            ("cairn_admin::alerts::sender", "cairn_status::alerts::sender,"),
+            (
+                "cairn_admin::commands",
+                "cairn_provisioning::apply,cairn_access_admin::quotas,",
+            ),
+            (
+                "cairn_admin::alerts::sender",
+                "cairn_status::alerts::sender,",
+            ),
             ("cairn_admin::master_key=off", "cairn_master_key=off,"),
             (
                 "info,cairn::provisioning::watch=off",

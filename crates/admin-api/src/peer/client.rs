@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{CommandError, Console, Lines, RESPONSE_TIMEOUT, Signer, get, post, with_body};
-use crate::error::NEEDS_GATEWAY;
+use crate::error_code::ErrorCode;
 
 /// Timeout for a request that makes a change. The server makes a few queries, and then waits up to one minute
 /// for a membership change.
@@ -161,17 +161,19 @@ impl AdminClient {
             match send(signer, console, request.clone(), now).await {
                 Err(CommandError::Refused {
                     status: StatusCode::FORBIDDEN,
+                    code,
                     text,
-                }) => refusal = refusal.or(Some(text)),
+                }) => refusal = refusal.or(Some((code, text))),
                 other => return other,
             }
         }
-        let mut text = refusal.unwrap_or_default();
+        let (code, mut text) = refusal.unwrap_or_default();
         if self.are_keys_guessed {
             text.push_str(" No keys were given: set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY. With the Debian package, use `sudo cairn admin`, or `sudo cairn-cluster admin` in a cluster. Otherwise, run the command as the user of the server, with its --config.");
         }
         Err(CommandError::Refused {
             status: StatusCode::FORBIDDEN,
+            code,
             text,
         })
     }
@@ -201,7 +203,7 @@ impl AdminClient {
             }
             // An error response from an earlier server is more useful than a later one that does not concern the
             // request, so it is not overwritten.
-            let is_relevant = matches!(&error, CommandError::Refused { text, .. } if !text.starts_with(NEEDS_GATEWAY));
+            let is_relevant = matches!(&error, CommandError::Refused { code, .. } if *code != Some(ErrorCode::NeedsGateway));
             if is_relevant || !matches!(last, Some(CommandError::Refused { .. })) {
                 last = Some(error);
             }

@@ -126,7 +126,9 @@ pub(super) fn reason_of(error: CommandError) -> String {
             let address = url.trim_start_matches("http://");
             format!("its console at {address} does not respond ({reason})")
         }
-        CommandError::Refused { status, text } if status == StatusCode::METHOD_NOT_ALLOWED => text,
+        CommandError::Refused { status, text, .. } if status == StatusCode::METHOD_NOT_ALLOWED => {
+            text
+        }
         error => error.to_string(),
     }
 }

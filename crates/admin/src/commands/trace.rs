@@ -8,7 +8,7 @@ mod relay;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_admin_api::{ChangeError, NEEDS_GATEWAY};
+use cairn_admin_api::ChangeError;
 use cairn_request_log::{Recorder, Subscription, TraceFilter};
 use cairn_runtime::timer_now;
 use cairn_status::monitor::Monitor;
@@ -99,8 +99,7 @@ impl Tracer {
         &self,
         filter: TraceFilter,
     ) -> Result<BoxStream<'static, TraceEvent>, ChangeError> {
-        let unavailable = || ChangeError::Unavailable(NEEDS_GATEWAY.to_owned());
-        let recorder = self.recorder.as_ref().ok_or_else(unavailable)?;
+        let recorder = self.recorder.as_ref().ok_or(ChangeError::NeedsGateway)?;
         let requests = OwnRequests {
             monitor: self.monitor.clone(),
             subscription: recorder.subscribe(filter).map_err(ChangeError::refused)?,

@@ -389,7 +389,7 @@ async fn change_user(
 
 #[cfg(test)]
 mod tests {
-    use http::StatusCode;
+    use cairn_admin_api::ErrorCode;
 
     use super::*;
 
@@ -405,9 +405,9 @@ mod tests {
             r#"{"node": 1}"#,
             r#"{"node": "a", "force": true}"#,
         ] {
-            let (status, reason) = read::<NodeReference>(wrong.as_bytes()).unwrap_err();
-            assert_eq!(status, StatusCode::BAD_REQUEST);
-            assert!(!reason.contains('\n'), "{reason}");
+            let error = read::<NodeReference>(wrong.as_bytes()).unwrap_err();
+            assert_eq!(error.code, ErrorCode::InvalidBody);
+            assert!(!error.text.contains('\n'), "{error:?}");
         }
         assert!(read::<LeaderTransfer>(br#"{"group": 65536}"#).is_err());
     }

@@ -9,7 +9,7 @@ use http::{Request, Response, StatusCode};
 use http_body_util::Full;
 use hyper::body::Incoming;
 
-use super::messages::{read_body, text};
+use super::messages::{read_body, response, text};
 
 /// Path of the call that deletes all buckets and restores the initial state.
 pub const RESET_PATH: &str = "/_cairn/reset";
@@ -43,6 +43,6 @@ pub(super) async fn respond(
         Ok(body) => handler(Request::from_parts(parts, body))
             .await
             .map(Full::new),
-        Err((status, reason)) => text(status, reason + "\n"),
+        Err(error) => response(Err(error)),
     }
 }

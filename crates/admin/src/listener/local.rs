@@ -1,6 +1,8 @@
 //! Admin calls of the web pages, within the process.
 
 use bytes::Bytes;
+use cairn_admin_api::ErrorCode;
+use cairn_admin_api::bodies::ErrorResponse;
 use cairn_request_log::{AuditLog, RequestRecord};
 use futures::future::BoxFuture;
 use http::{Method, StatusCode};
@@ -26,11 +28,8 @@ impl Admin {
     /// Runs a call and returns its JSON. Checks no signature: the calling code must have authorized the caller.
     ///
     /// # Errors
-    /// Status and text, as over HTTP. After 504, the outcome is unknown.
-    pub fn call<'a>(
-        &'a self,
-        call: LocalCall<'a>,
-    ) -> BoxFuture<'a, Result<String, (StatusCode, String)>> {
+    /// Code and text, as over HTTP. After `Incomplete`, the outcome is unknown.
+    pub fn call<'a>(&'a self, call: LocalCall<'a>) -> BoxFuture<'a, Result<String, ErrorResponse>> {
         Box::pin(async move {
             let path = call.path;
             let method = if call.body.is_some() {
@@ -39,8 +38,8 @@ impl Admin {
                 Method::GET
             };
             let Some(endpoint) = Endpoint::of(path).filter(|found| found.method() == method) else {
-                return Err((
-                    StatusCode::NOT_FOUND,
+                return Err(ErrorResponse::new(
+                    ErrorCode::UnknownPath,
                     format!("the admin API has no {method} {path}"),
                 ));
             };
@@ -52,7 +51,7 @@ impl Admin {
             };
             match (audited, &result) {
                 (Some(call), Ok(json)) => call.end(StatusCode::OK, json.len() as u64),
-                (Some(call), Err((status, reason))) => call.end(*status, reason.len() as u64),
+                (Some(call), Err(error)) => call.end(error.code.status(), error.text.len() as u64),
                 (None, _) => {}
             }
             result

@@ -3,6 +3,7 @@
 use std::error::Error;
 
 use bytes::Bytes;
+use cairn_admin_api::ErrorCode;
 use cairn_admin_api::bodies::{ErrorResponse, read};
 use cairn_admin_api::peer::{gzip, signed_query};
 use cairn_runtime::threads;
@@ -34,9 +35,9 @@ pub(super) fn admit(
         (parts.method == method, format!("only {method} is allowed"))
     };
     if !is_allowed {
-        return Err((StatusCode::METHOD_NOT_ALLOWED, reason));
+        return Err(ErrorResponse::new(ErrorCode::MethodNotAllowed, reason));
     }
-    authenticate(parts).map_err(|reason| (StatusCode::FORBIDDEN, reason))?;
+    authenticate(parts)?;
     audit::add_caller(parts);
     Ok(())
 }
@@ -49,8 +50,8 @@ pub(super) async fn read_signed_body(
 ) -> Result<Bytes, ErrorResponse> {
     let body = read_body(body, limit).await?;
     if parts.uri.query() != Some(signed_query(&body).as_str()) {
-        let reason = "the query must be sha256= followed by the SHA-256 of the body".to_owned();
-        return Err((StatusCode::FORBIDDEN, reason));
+        let reason = "the query must be sha256= followed by the SHA-256 of the body";
+        return Err(ErrorResponse::new(ErrorCode::AccessDenied, reason));
     }
     audit::add_body(parts, &body);
     Ok(body)
@@ -70,8 +71,22 @@ pub(super) async fn read_change<T: DeserializeOwned>(
 pub(super) fn response(result: Result<String, ErrorResponse>) -> Response<Full<Bytes>> {
     match result {
         Ok(json) => with_type(StatusCode::OK, "application/json", json + "\n"),
-        Err((status, reason)) => text(status, reason + "\n"),
+        Err(error) => error_response(error.code, &error.text),
     }
+}
+
+/// Creates the response for an error: a line of plain text, with the code in a header.
+pub(super) fn error_response(code: ErrorCode, reason: &str) -> Response<Full<Bytes>> {
+    let mut response = text(code.status(), format!("{reason}\n"));
+    let word = HeaderValue::from_static(code.name());
+    response.headers_mut().insert(ErrorCode::HEADER, word);
+    response
+}
+
+/// Returns the error for an endpoint that is not open yet.
+pub(super) fn starting() -> ErrorResponse {
+    // Clients of earlier releases compare this text.
+    ErrorResponse::new(ErrorCode::Starting, "starting")
 }
 
 /// Creates the response for a JSON text, which is compressed if it is long.
@@ -88,9 +103,9 @@ pub(super) async fn compressed_response(json: String) -> Response<Full<Bytes>> {
                 .insert(header::CONTENT_ENCODING, encoding);
             compressed
         }
-        Err(error) => text(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            format!("compress the response: {error}\n"),
+        Err(error) => error_response(
+            ErrorCode::Internal,
+            &format!("compress the response: {error}"),
         ),
     }
 }
@@ -104,13 +119,13 @@ fn body_error(error: &(dyn Error + Send + Sync + 'static), limit: usize) -> Erro
     if error.is::<LengthLimitError>() {
         too_long(limit)
     } else {
-        (StatusCode::BAD_REQUEST, format!("read the body: {error}"))
+        ErrorResponse::new(ErrorCode::InvalidBody, format!("read the body: {error}"))
     }
 }
 
 pub(super) fn too_long(limit: usize) -> ErrorResponse {
     let reason = format!("the body must not have more than {limit} bytes");
-    (StatusCode::PAYLOAD_TOO_LARGE, reason)
+    ErrorResponse::new(ErrorCode::BodyTooLong, reason)
 }
 
 /// Creates a response in plain text.
@@ -140,7 +155,9 @@ pub(super) fn with_type(
 
 #[cfg(test)]
 mod tests {
+    use cairn_admin_api::ChangeError;
     use cairn_admin_api::bodies::json_of;
+    use cairn_admin_api::peer::{CommandError, check_ready};
     use cairn_admin_api::status::{DiskStatus, FindingKind, example};
     use cairn_types::id::DiskId;
     use hyper::server::conn::http1;
@@ -150,18 +167,16 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
-    async fn client_accepts_and_decodes_a_compressed_reply_over_a_socket() {
+    /// Sends `reply` over a socket, and returns what the client makes of it.
+    async fn received(reply: Response<Full<Bytes>>) -> Result<Bytes, CommandError> {
         let socket = cairn_runtime::net::TcpListener::bind("127.0.0.1:0")
             .await
             .unwrap();
-        let json = "1".repeat(PLAIN_LEN_MAX + 1);
         let service = service_fn(|request: http::Request<hyper::body::Incoming>| {
             assert!(gzip::is_listed(request.headers(), header::ACCEPT_ENCODING));
-            let reply = compressed_response(json.clone());
-            async move { Ok::<_, std::io::Error>(reply.await) }
+            std::future::ready(Ok::<_, std::io::Error>(reply.clone()))
         });
-        let serving = async {
+        let server = async {
             let stream = TokioIo::new(socket.accept().await.unwrap().0);
             let mut builder = http1::Builder::new();
             builder
@@ -169,11 +184,36 @@ mod tests {
                 .serve_connection(stream, service)
                 .await
         };
+        let (body, _) = futures::join!(check_ready(socket.local_addr().unwrap()), server);
+        body
+    }
 
-        let reading = cairn_admin_api::peer::check_ready(socket.local_addr().unwrap());
-        let (body, _) = futures::join!(reading, serving);
+    #[tokio::test]
+    async fn client_accepts_and_decodes_a_compressed_reply_over_a_socket() {
+        let json = "1".repeat(PLAIN_LEN_MAX + 1);
+
+        let body = received(compressed_response(json.clone()).await).await;
 
         assert_eq!(body.unwrap(), json);
+    }
+
+    #[tokio::test]
+    async fn client_receives_every_error_code() {
+        for &code in ErrorCode::ALL {
+            let error = received(error_response(code, "reason")).await.unwrap_err();
+
+            assert_eq!(error.code(), Some(code));
+        }
+    }
+
+    #[tokio::test]
+    async fn clients_of_earlier_releases_still_find_their_texts() {
+        for error in [starting(), ChangeError::NeedsGateway.into()] {
+            let mut reply = response(Err(error.clone()));
+            reply.headers_mut().remove(ErrorCode::HEADER);
+
+            assert_eq!(received(reply).await.unwrap_err().code(), Some(error.code));
+        }
     }
 
     #[tokio::test]

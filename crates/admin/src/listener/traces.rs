@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_admin_api::ErrorCode;
 use cairn_admin_api::bodies::ErrorResponse;
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -12,7 +13,7 @@ use hyper::body::{Frame, Incoming};
 
 use super::AdminListener;
 use super::api::Reach;
-use super::messages::{read_change, response, with_type};
+use super::messages::{read_change, response, starting, with_type};
 use super::pages::{PageBody, page_body};
 use crate::commands::trace::{self, TraceEvent, Tracer};
 
@@ -56,12 +57,11 @@ impl AdminListener {
         reach: Reach,
         request: Request<Incoming>,
     ) -> Result<BoxStream<'static, TraceEvent>, ErrorResponse> {
-        let starting = || (StatusCode::SERVICE_UNAVAILABLE, "starting".to_owned());
         let admin = self.admin.get().ok_or_else(starting)?;
         let filter = read_change(request, &admin.authenticate).await?;
         let slot = Arc::clone(&self.traces).try_acquire_owned().map_err(|_| {
             let reason = format!("{TRACES_MAX} traces are running already: end one of them");
-            (StatusCode::CONFLICT, reason)
+            ErrorResponse::new(ErrorCode::Refused, reason)
         })?;
         let tracer = Tracer::of(admin);
         let events = match reach {

@@ -166,7 +166,12 @@ mod tests {
 
     fn refusal(status: StatusCode) -> Result<u64> {
         let text = String::new();
-        Err(CommandError::Refused { status, text }.into())
+        Err(CommandError::Refused {
+            status,
+            code: None,
+            text,
+        }
+        .into())
     }
 
     fn unavailable() -> Result<u64> {

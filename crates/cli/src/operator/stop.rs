@@ -8,8 +8,8 @@ use bytes::Bytes;
 use cairn_admin::listener::stop::{
     CANCEL_STOP, PREPARE_STOP, PrepareStop, STOP, StopState, StopStatus,
 };
+use cairn_admin_api::ErrorCode;
 use cairn_admin_api::peer::CommandError;
-use cairn_admin_api::status::NotReadyReason;
 use clap::Args;
 use http::{Method, StatusCode};
 
@@ -92,10 +92,7 @@ async fn send(request: impl AsyncFn() -> Result<StopStatus, CommandError>) -> Re
                  and send SIGTERM"
             ),
             // Only `cairn dev` responds like this, because it accepts no signed request during its start.
-            Err(CommandError::Refused {
-                status: StatusCode::SERVICE_UNAVAILABLE,
-                text,
-            }) if text == NotReadyReason::Starting.name() => {
+            Err(error) if error.code() == Some(ErrorCode::Starting) => {
                 return Ok(StopStatus {
                     state: StopState::Prepared,
                     message: "the server is still starting, and has no work to finish".to_owned(),

@@ -155,7 +155,7 @@ impl Context {
             caller,
         };
         let reply = Box::pin(self.services().admin.call(call)).await;
-        reply.map_err(|(status, reason)| PageError::of_admin(status, &reason))
+        reply.map_err(|error| PageError::of_admin(error.code.status(), &error.text))
     }
 }
 

@@ -3,11 +3,15 @@
 use std::sync::Arc;
 
 use cairn_admin::Authenticate;
+use cairn_admin_api::ErrorCode;
+use cairn_admin_api::bodies::ErrorResponse;
 use cairn_config::RootCredentials;
 use cairn_identity::IdentityService;
 use cairn_policy::{Credential, SecretKey};
 use cairn_runtime::SharedClock;
 use cairn_s3::auth::{Authenticator, Caller};
+use cairn_s3::code::Code;
+use cairn_s3::error::S3Error;
 use cairn_s3::query::Query;
 
 /// Finds a configured root key. No stored key and no session counts, whatever their policies.
@@ -40,16 +44,27 @@ pub fn root_check(
     let authenticator =
         Authenticator::new(region.to_owned(), true).of_service(cairn_admin_api::peer::SERVICE);
     Arc::new(move |parts| {
-        let query = Query::parse(parts.uri.query()).map_err(|error| error.to_string())?;
+        let query = Query::parse(parts.uri.query()).map_err(|error| denial(&error))?;
         let verified = authenticator.verify(parts, &query, clock.now(), &root_credential);
         // Presigned URLs are refused: a leaked URL must not grant admin access.
-        match verified.map_err(|error| error.to_string())?.caller() {
+        match verified.map_err(|error| denial(&error))?.caller() {
             Caller::Signed(_, identity) if identity.is_root => Ok(()),
             Caller::Signed(..) | Caller::Presigned(..) | Caller::Anonymous => {
-                Err("AccessDenied: sign with the root key, in the Authorization header".to_owned())
+                let reason = "AccessDenied: sign with the root key, in the Authorization header";
+                Err(ErrorResponse::new(ErrorCode::AccessDenied, reason))
             }
         }
     })
+}
+
+/// Returns the admin API's error for a request whose signature has not been accepted.
+fn denial(error: &S3Error) -> ErrorResponse {
+    let code = match error.code() {
+        Code::InvalidAccessKeyId | Code::SignatureDoesNotMatch => ErrorCode::WrongKey,
+        _ => ErrorCode::AccessDenied,
+    };
+    // Processes of earlier releases compare the name of S3's code, with which this text begins.
+    ErrorResponse::new(code, error.to_string())
 }
 
 /// Returns an access key together with its secret key, in the form that verifies signatures.

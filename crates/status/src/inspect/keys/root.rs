@@ -2,11 +2,11 @@
 
 use std::collections::HashMap;
 
-use cairn_admin_api::peer::{self, CommandError, Console, PING, RESPONSE_TIMEOUT, console_of};
+use cairn_admin_api::ErrorCode;
+use cairn_admin_api::peer::{self, Console, PING, RESPONSE_TIMEOUT, console_of};
 use cairn_admin_api::status::{Finding, FindingKind, STATUS_TIMEOUT};
 use cairn_admin_api::units::name_order;
 use cairn_runtime::Mutex;
-use cairn_s3::code::Code;
 use cairn_types::id::NodeId;
 use cairn_types::time::Timestamp;
 use futures::future::join_all;
@@ -28,7 +28,7 @@ pub(crate) async fn check(
 ) -> Option<Finding> {
     let reachable = metadata.nodes().iter().filter(|node| node.replicas.is_ok());
     let checks = reachable.map(|node| async move {
-        let asking = async {
+        let probe = async {
             let row = node.row.as_ref()?;
             if acceptances.lock().get(&row.id) == Some(&row.incarnation) {
                 return Some(false);
@@ -39,14 +39,10 @@ pub(crate) async fn check(
             if response.is_ok() {
                 acceptances.lock().insert(row.id, row.incarnation);
             }
-            let Err(CommandError::Refused { text, .. }) = response else {
-                return Some(false);
-            };
             // Other failures, such as clock skew, prove nothing about the keys.
-            let codes = [Code::InvalidAccessKeyId, Code::SignatureDoesNotMatch];
-            Some(codes.iter().any(|code| text.starts_with(code.name())))
+            Some(response.is_err_and(|error| error.code() == Some(ErrorCode::WrongKey)))
         };
-        let is_rejected = timeout(STATUS_TIMEOUT, asking).await;
+        let is_rejected = timeout(STATUS_TIMEOUT, probe).await;
         is_rejected.ok()??.then(|| node.name())
     });
     let mut others: Vec<String> = join_all(checks).await.into_iter().flatten().collect();
