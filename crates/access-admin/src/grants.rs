@@ -4,6 +4,7 @@
 //! (`held`), or as statements of a bucket policy (`shared`) if only the bucket's side can give it. Both modules
 //! also recognize what earlier releases wrote.
 
+mod caller;
 mod edit;
 mod error;
 mod held;
@@ -22,10 +23,10 @@ use std::sync::Arc;
 use cairn_admin_api::ChangeError;
 use cairn_client::settings::BucketWithSettings;
 use cairn_client::{Buckets, QueryError};
-use cairn_identity::{DEFAULT_ACCOUNT, IdentityService};
+use cairn_identity::IdentityService;
+use cairn_policy::Action;
 use cairn_policy::authorization::{BucketFacts, ObjectFacts};
 use cairn_policy::context::Context;
-use cairn_policy::{Action, Identity, Resource};
 use cairn_runtime::Mutex;
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::Refusal;
@@ -34,27 +35,15 @@ use futures::future::{self, BoxFuture};
 use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 
 pub use cairn_policy::grants::Level;
+pub use caller::{Caller, Operator};
 pub use edit::StoredChange;
 pub use error::{Field, GrantError};
 pub use holder::Holder;
 pub use model::{
     Access, Creation, Grant, GrantSpec, Granted, NewKey, OtherAccess, Person, PersonKind, Place,
-    Revoked, Right, Scope,
+    Revoked, Right, Scope, Source,
 };
 pub use name::check_name;
-pub use source::Source;
-
-/// Person on whose behalf grants are read or changed.
-pub trait Caller: Send + Sync {
-    /// Returns the person's identity; `None` for the operator, who may see and do everything.
-    fn identity(&self) -> Option<&Identity>;
-
-    /// Whether the person's policies allow an action of S3 or IAM.
-    fn may<'a>(&'a self, action: &'static str, resource: Resource<'a>) -> BoxFuture<'a, bool>;
-}
-
-/// Caller with the root key.
-pub struct Operator;
 
 /// Inputs of decisions that only the gateway's code can supply.
 pub trait RuleSource: Send + Sync {
@@ -155,24 +144,4 @@ impl Grants {
         };
         stream::once(read).try_filter_map(future::ok).boxed()
     }
-}
-
-impl Caller for Operator {
-    fn identity(&self) -> Option<&Identity> {
-        None
-    }
-
-    fn may<'a>(&'a self, _: &'static str, _: Resource<'a>) -> BoxFuture<'a, bool> {
-        Box::pin(future::ready(true))
-    }
-}
-
-/// Returns the account in which a caller names users.
-fn account_of(caller: &dyn Caller) -> &str {
-    let identity = caller.identity();
-    identity.map_or(DEFAULT_ACCOUNT, |identity| identity.account().as_str())
-}
-
-async fn is_allowed(caller: &dyn Caller, action: &'static str, resource: Resource<'_>) -> bool {
-    caller.identity().is_none() || caller.may(action, resource).await
 }

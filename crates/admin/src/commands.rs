@@ -53,6 +53,7 @@ use cairn_replication::Replication;
 use cairn_request_log::Recorder;
 use cairn_status::monitor::Monitor;
 use cairn_targets::Targets;
+use futures::future::BoxFuture;
 
 use crate::manage::ClusterManager;
 
@@ -66,6 +67,9 @@ pub type Authenticate =
 
 /// Function from the name of a bucket to the address of its website; `None` if the gateway serves no websites.
 pub type WebsiteUrl = Box<dyn Fn(&str) -> Option<String> + Send + Sync>;
+
+/// Function that makes a single server check its shared places now. Ends within seconds.
+pub type PlaceChecker = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Components that implement the admin API.
 #[derive(Clone)]
@@ -87,7 +91,7 @@ pub struct Admin {
     /// Writes those keys to a file.
     pub master_key_saver: Option<keys::MasterKeySaver>,
     /// `None` in a cluster, whose metadata nodes check the places.
-    pub place_checker: Option<history::PlaceChecker>,
+    pub place_checker: Option<PlaceChecker>,
     /// `None` in a process without a gateway.
     pub outbound: Option<Arc<Outbound>>,
 }

@@ -16,8 +16,11 @@
 //!
 //! Earlier releases wrote volumes without the `f`, and stored the files of the metadata's backup in place of trees.
 
+mod commit;
 mod inventory;
+pub(crate) mod layout;
 mod locks;
+pub(crate) mod point;
 mod sealing;
 mod slots;
 mod stored_items;
@@ -41,13 +44,13 @@ use cairn_types::id::ClusterId;
 use futures::stream::BoxStream;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::OnceCell;
 
 use crate::error::Error;
-use crate::points::{Point, PointId};
 pub(crate) use inventory::{Inventory, KnownSizes};
-use locks::Locker;
-pub(crate) use locks::{Ledger, Lock, LockUsage};
-use sealing::file_len;
+pub(crate) use locks::Ledger;
+use locks::locker::Locker;
+use point::{Point, PointId, point_name};
 use slots::PackSlots;
 pub(crate) use stored_items::StoredItems;
 
@@ -67,6 +70,16 @@ pub(crate) struct Archive {
     lock_usage: LockUsage,
     /// `None` except during a backup to a bucket whose Object Lock may be used.
     locker: Option<Arc<Locker>>,
+}
+
+/// Condition under which files are locked, and are read and deleted by version.
+#[derive(Clone, Default)]
+pub(crate) enum LockUsage {
+    /// The place has Object Lock.
+    #[default]
+    Always,
+    /// The place has locks of the store already. Clones share the answer, which is looked up once.
+    IfBegun(Arc<OnceCell<bool>>),
 }
 
 impl Archive {
@@ -138,23 +151,6 @@ impl Archive {
         // The files may be a copy of a locked backup.
         point.lock.until_ms = None;
         Ok(Point { number, ..point })
-    }
-
-    /// Stores and locks a point as the newest one, if all its files are in the place. Returns it with its number.
-    ///
-    /// # Errors
-    /// `Damaged` if a file has vanished or has another length by now, or the failure of the place.
-    pub(crate) async fn commit(&self, mut point: Point) -> Result<Point, Error> {
-        let last = self.numbers().await?.pop_last();
-        point.number = point
-            .time_ms
-            .max(last.map_or(0, |last| last.saturating_add(1)));
-        let inventory = Inventory::take(self).await?;
-        let mut known = KnownSizes::default();
-        inventory.check(&mut point, &mut known).await?;
-        point.lock = Box::pin(self.lock_volumes(&point)).await?;
-        self.store_point(&mut point).await?;
-        Ok(point)
     }
 
     /// Returns the full name of the point with this number.
@@ -296,10 +292,6 @@ impl Archive {
         let sealed = sealed.unwrap_or_default();
         blocking(move || sealing::open(&keys, &path, first_frame, sealed)).await?
     }
-}
-
-pub(crate) fn point_name(number: u64) -> String {
-    format!("points/{number:013}")
 }
 
 /// Runs work that computes or waits for a local disk on another thread.

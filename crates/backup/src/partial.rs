@@ -18,6 +18,7 @@ mod pass;
 mod plan;
 mod saved;
 mod sealing;
+mod store;
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -25,18 +26,14 @@ use std::time::Duration;
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::partial_restore::{ListRequest, Listing, Step, StepRequest};
 use cairn_census::Surveyor;
-use cairn_client::settings::BucketWithSettings;
-use cairn_client::{Blobs, QueryError, TopologyCache};
-use cairn_engine::Engine;
-use cairn_identity::IdentityService;
-use cairn_runtime::{Mutex, SharedClock, Tasks};
-use cairn_types::name::BucketName;
-use cairn_types::namespace::Refusal;
+use cairn_client::Blobs;
+use cairn_runtime::{Mutex, Tasks};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
 use self::jobs::Jobs;
 use self::saved::{PointIndex, SavedPoint};
+use self::store::RunningStore;
 use crate::schedule::{ScheduleParts, Site};
 
 /// Time for which an opened point keeps its cache for further calls.
@@ -48,15 +45,6 @@ pub(crate) struct PartialRestores {
     tasks: Tasks,
     jobs: Jobs,
     last_point: Mutex<Weak<SavedPoint>>,
-}
-
-/// Clients of the store that is restored into.
-#[derive(Clone)]
-struct RunningStore {
-    engine: Engine,
-    identities: IdentityService,
-    topology: TopologyCache,
-    surveyor: Surveyor,
 }
 
 impl PartialRestores {
@@ -127,24 +115,4 @@ impl PartialRestores {
         });
         Ok(point)
     }
-}
-
-impl RunningStore {
-    fn clock(&self) -> &SharedClock {
-        self.engine.buckets().meta().clock()
-    }
-
-    /// Returns the present settings of a bucket; `None` if the bucket does not exist.
-    async fn bucket(&self, name: &BucketName) -> Result<Option<BucketWithSettings>, QueryError> {
-        let buckets = self.engine.buckets();
-        let reading = async { buckets.settings(&buckets.fetch(name).await?.value).await };
-        match reading.await {
-            Err(QueryError::Refused(Refusal::NoSuchBucket)) => Ok(None),
-            read => Ok(Some(read?.value)),
-        }
-    }
-}
-
-fn bucket_name(text: &str) -> Result<BucketName, ChangeError> {
-    BucketName::parse(text).map_err(|error| ChangeError::Refused(format!("{text:?}: {error}")))
 }

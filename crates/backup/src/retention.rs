@@ -10,9 +10,9 @@ use std::collections::{BTreeSet, VecDeque};
 
 use futures::TryStreamExt;
 
-use crate::archive::{Archive, point_name};
+use crate::archive::Archive;
+use crate::archive::point::{Point, point_name};
 use crate::error::Error;
-use crate::points::Point;
 
 /// Folders of files that belong to a volume, whose id begins their names.
 const VOLUME_FOLDERS: [&str; 3] = ["volumes/", "packs/", "damaged/"];

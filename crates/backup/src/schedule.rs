@@ -12,6 +12,7 @@
 mod agenda;
 mod local;
 mod lookout;
+mod parts;
 mod progress;
 mod run;
 mod scratch;
@@ -24,19 +25,16 @@ use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::FullBackup;
-use cairn_client::ShardClient;
-use cairn_crypto::KeyRing;
-use cairn_identity::IdentityService;
-use cairn_runtime::{Backoff, Metrics, Mutex, Tasks, millis, polling};
+use cairn_runtime::{Backoff, Mutex, Tasks, millis, polling};
 use cairn_types::namespace::BLOB_LEASE_VERSION;
 
 use crate::histories::SharedPlaces;
 use crate::partial::PartialRestores;
-use crate::points::Origin;
 use crate::verification::Verification;
 use agenda::Agenda;
 pub use local::{LocalMetadata, LocalNode};
 pub(crate) use lookout::{Depth, Lookout};
+pub use parts::{ScheduleParts, ScheduleSettings};
 pub(crate) use progress::Progress;
 pub(crate) use site::Site;
 
@@ -54,38 +52,6 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_ho
 
 const UPGRADE_UNFINISHED: &str =
     "it needs all processes to run this release: finish the upgrade, and see `cairn admin status`";
-
-/// Times of the backup of everything.
-#[derive(Debug, Clone, Copy)]
-pub struct ScheduleSettings {
-    /// Time between two points.
-    pub interval: Duration,
-    /// Age at which a point is deleted, counted from the newest one.
-    pub retention: Duration,
-    /// Time within which each file of the newest point is read back; 0 for only on request.
-    pub verify_period: Duration,
-    /// Whether `backup.url` names the place. That name begins no locks, leaves the gauges `cairn_backup_…` to the
-    /// metadata's backup, and keeps showing the last requested check after later points.
-    pub is_named_by_url: bool,
-}
-
-/// Parts of a running store that the schedule uses.
-pub struct ScheduleParts {
-    /// Source of the blobs, and client of the metadata.
-    pub origin: Origin,
-    /// Metadata nodes of this process.
-    pub local: LocalMetadata,
-    /// Master keys, of which the first encrypts new files.
-    pub keys: KeyRing,
-    /// Users and encryption keys of the store, for restores into it.
-    pub identities: IdentityService,
-    /// Client of the disks, with which such restores find lost blobs.
-    pub shards: ShardClient,
-    /// Registry for the backup's counters and gauges.
-    pub metrics: Metrics,
-    /// Tasks with which the schedule and its calls stop.
-    pub tasks: Tasks,
-}
 
 /// Task that makes points when they are due or requested, and reads them back in between.
 pub(crate) struct Schedule {

@@ -10,8 +10,9 @@ use cairn_meta::{BackupError, RestoreTarget};
 use cairn_runtime::millis;
 
 use crate::archive::Archive;
+use crate::archive::point::Point;
 use crate::error::Error;
-use crate::points::{OpenPoint, Point};
+use crate::points::OpenPoint;
 use crate::schedule::{Depth, Lookout, Progress, Site};
 pub(crate) use checks::Checks;
 

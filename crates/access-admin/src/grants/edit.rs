@@ -15,12 +15,13 @@ use cairn_types::namespace::root::BucketEntry;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
 
+use super::caller::{account_of, is_allowed};
 use super::holder::PolicyUse;
 use super::model::Entry;
 use super::shared::{self, SharedGrant, SharedGrants};
 use super::{
     Caller, Creation, Field, Grant, GrantError, Granted, Grants, Holder, Level, NewKey, Person,
-    Place, Revoked, Scope, account_of, check_name, held, is_allowed,
+    Place, Revoked, Scope, check_name, held,
 };
 
 /// Permissions for creating a user with a grant and a key.

@@ -6,7 +6,8 @@ use cairn_identity::{
 use cairn_policy::user_names::split_tenant;
 use cairn_policy::{Identity, Resource};
 
-use super::{Caller, Person, PersonKind, account_of, is_allowed};
+use super::caller::{account_of, is_allowed};
+use super::{Caller, Person, PersonKind};
 
 /// User, root of an account, or role.
 #[derive(Clone, Copy)]

@@ -9,7 +9,7 @@ use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::root::BucketEntry;
 use serde::{Deserialize, Serialize};
 
-use super::{Field, GrantError, Level, Source};
+use super::{Field, GrantError, Level};
 
 /// Description of a grant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -152,6 +152,39 @@ pub struct OtherAccess {
     pub removal: Option<String>,
     /// Whether that command also removes a `Deny`, and so can give the person other access.
     pub removal_lifts_denial: bool,
+}
+
+/// Rule that gives access.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum Source {
+    /// The root user may use all buckets.
+    Root,
+    /// The person owns the bucket or the object.
+    Owner,
+    /// Inline policy of the person, or of a group.
+    InlinePolicy {
+        /// Name of the policy.
+        name: String,
+        /// Name of the group that has the policy.
+        group: Option<String>,
+    },
+    /// Managed policy that is attached to the person, or to a group.
+    ManagedPolicy {
+        /// ARN of the policy.
+        arn: String,
+        /// Name of the group that has the policy.
+        group: Option<String>,
+    },
+    /// Statement of the bucket policy.
+    BucketPolicy {
+        /// Position in the policy, from 0.
+        statement: usize,
+        /// `Sid` of the statement, if it has one.
+        sid: Option<String>,
+    },
+    /// ACL of the bucket or, for reading, of the object.
+    Acl,
 }
 
 /// All that lets people in.

@@ -16,9 +16,9 @@ use cairn_types::namespace::{Refusal, SettingsGuard};
 use cairn_types::settings::{BucketPolicy, Document, SettingChange};
 use serde_json::{Map, Value, json};
 
+use super::caller::is_allowed;
 use super::model::Entry;
-use super::released;
-use super::{Caller, GrantError, Grants, Level, is_allowed};
+use super::{Caller, GrantError, Grants, Level, released};
 
 /// Maximum number of writes of one policy, including those that meet a concurrent change.
 const ATTEMPTS: usize = 16;

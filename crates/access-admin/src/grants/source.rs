@@ -6,43 +6,9 @@ use cairn_admin_api::printable::{AWS_CLI, quote};
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, Group, ManagedPolicy, Permissions};
 use cairn_policy::authorization::AllowReason;
 use cairn_policy::grants::inline::POLICY_NAME;
-use serde::{Deserialize, Serialize};
 
 use super::shared::SharedGrants;
-use super::{Holder, OtherAccess, PersonKind, Right, held};
-
-/// Rule that gives access.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(tag = "kind", rename_all = "snake_case")]
-pub enum Source {
-    /// The root user may use all buckets.
-    Root,
-    /// The person owns the bucket or the object.
-    Owner,
-    /// Inline policy of the person, or of a group.
-    InlinePolicy {
-        /// Name of the policy.
-        name: String,
-        /// Name of the group that has the policy.
-        group: Option<String>,
-    },
-    /// Managed policy that is attached to the person, or to a group.
-    ManagedPolicy {
-        /// ARN of the policy.
-        arn: String,
-        /// Name of the group that has the policy.
-        group: Option<String>,
-    },
-    /// Statement of the bucket policy.
-    BucketPolicy {
-        /// Position in the policy, from 0.
-        statement: usize,
-        /// `Sid` of the statement, if it has one.
-        sid: Option<String>,
-    },
-    /// ACL of the bucket or, for reading, of the object.
-    Acl,
-}
+use super::{Holder, OtherAccess, PersonKind, Right, Source, held};
 
 impl Source {
     /// Returns the rules behind a reason of the engine; none if they are in the list of grants.

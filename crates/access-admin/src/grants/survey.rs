@@ -16,13 +16,14 @@ use futures::TryStreamExt;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, timeout_at};
 
+use super::caller::{account_of, is_allowed};
 use super::holder::PolicyUse;
 use super::model::Entry;
 use super::probe::{Probe, UsualConditions, is_folder};
 use super::shared::{self, SharedGrants};
 use super::{
     Access, Caller, Field, Grant, GrantError, Grants, Holder, OtherAccess, Person, PersonKind,
-    Place, Right, Source, account_of, held, is_allowed, source,
+    Place, Right, Source, held, source,
 };
 
 /// Time after which a listing ends as incomplete. Whoever writes a policy can make each decision slow.

@@ -1,7 +1,5 @@
 //! `cairn admin promote`, which ends the quiet of a restored or copied store, and `cairn admin accept-place`.
 
-use std::sync::Arc;
-
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::ConsumerStatus;
 use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
@@ -11,7 +9,6 @@ use cairn_types::namespace::feed::ConsumerKind;
 use cairn_types::namespace::{Control, QUIET_VERSION, Refusal};
 use cairn_types::settings::DocumentKind;
 use cairn_types::storage_class::ClassTarget;
-use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::{Admin, backup, restore};
@@ -27,9 +24,6 @@ const PAGE_LEN: u32 = 1000;
 
 /// Age in milliseconds up to which a mark suggests that its writer runs. A store replaces its marks every ten minutes.
 const FRESH_MARK_MS: u64 = 15 * 60 * 1000;
-
-/// Function that makes a single server check its shared places now. Ends within seconds.
-pub type PlaceChecker = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Statement of an operator that this store is the real one.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

@@ -6,10 +6,12 @@ use std::io;
 use cairn_meta::VersionedFile;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 
-use super::volume::{Volume, VolumeSize};
-use super::{Archive, file_len};
+use super::Archive;
+use super::layout::VolumeSize;
+use super::sealing::file_len;
+use super::volume::Volume;
+use crate::archive::point::Point;
 use crate::error::Error;
-use crate::points::Point;
 
 /// Number under which a volume's list is entered among its packs.
 const LIST: u32 = u32::MAX;

@@ -8,69 +8,29 @@
 //! outlasts the retention: a version has only one lock, and no setting requires an irrevocable one of that length.
 
 mod ledger;
+pub(super) mod locker;
 #[cfg(test)]
 mod tests;
 mod usage;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_admin_api::units::counted;
-use cairn_meta::{FileVersions, LockSupport, VersionLock};
-use cairn_runtime::{Mutex, SharedClock, millis};
-use serde::{Deserialize, Serialize};
+use cairn_meta::FileVersions;
+use cairn_runtime::SharedClock;
 
+use super::Archive;
+use super::point::{Lock, Point, point_name};
 use super::versions::is_rejection;
-use super::{Archive, point_name};
 use crate::error::Error;
-use crate::points::Point;
 pub(crate) use ledger::Ledger;
-pub(crate) use usage::LockUsage;
-
-const DAY_MS: u64 = 24 * 60 * 60 * 1000;
-
-/// Longest retention that is turned into locks, in days. Nobody can undo a lock, so a typo must not last for decades.
-const RETENTION_DAYS_MAX: u64 = 400;
-
-/// Time by which the lock of a volume outlasts the need, unless the retention is shorter.
-const SLACK_MAX_MS: u64 = 7 * DAY_MS;
+use locker::Locker;
 
 /// Time by which a point may be ahead of the place's clock. A later point is locked as if it were not.
 const LEAD_MAX_MS: u64 = 60 * 60 * 1000;
-
-/// Length of the shortest lock. The place rejects one that has ended when the request arrives.
-const LOCK_MIN_MS: u64 = 10_000;
-
-const PUT_RETENTION: &str = "s3:PutObjectRetention";
-
-/// Protection of a point against whoever has the key of the place.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct Lock {
-    /// Time before which the locks on the files of the point do not end, in milliseconds since 1970; `None` if it is not locked.
-    pub(crate) until_ms: Option<u64>,
-    /// Sentence about what an operator has to mend at a place that has, or may have, Object Lock.
-    pub(crate) obstacle: Option<String>,
-    /// Time at which a place with Object Lock has received the point, on its own clock.
-    #[serde(skip)]
-    pub(crate) received_ms: Option<u64>,
-}
-
-/// Locks of one backup.
-pub(super) struct Locker {
-    support: LockSupport,
-    retention_ms: u64,
-    clock: SharedClock,
-    /// One moment on the monotonic clock, and on the place's clock.
-    start: (Duration, u64),
-    /// End of the shortest lock of each volume that this backup has written to.
-    written: Mutex<BTreeMap<String, u64>>,
-    /// Reason why the place has taken a file only without a lock. No further lock is tried.
-    refusal: Mutex<Option<String>>,
-}
 
 impl Archive {
     /// Returns the archive for one backup, which locks its point for `retention` if the place has Object Lock.
@@ -89,15 +49,7 @@ impl Archive {
             return Ok(self);
         }
         let support = place.examine().await?;
-        let now_ms = support.now_ms.unwrap_or_else(|| clock.now().as_millis());
-        self.locker = Some(Arc::new(Locker {
-            support,
-            retention_ms: millis(retention),
-            clock: Arc::clone(clock),
-            start: (clock.monotonic(), now_ms),
-            written: Mutex::default(),
-            refusal: Mutex::default(),
-        }));
+        self.locker = Some(Arc::new(Locker::new(support, retention, clock)));
         Ok(self)
     }
 
@@ -185,71 +137,5 @@ impl Archive {
         let locker = self.locker.as_deref()?;
         let is_active = locker.support.has_object_lock && locker.refusal.lock().is_none();
         is_active.then_some((locker, self.store.versions()?))
-    }
-}
-
-impl Locker {
-    fn now_ms(&self) -> u64 {
-        let (monotonic, start_ms) = self.start;
-        start_ms + millis(self.clock.monotonic().saturating_sub(monotonic))
-    }
-
-    fn locked_retention_ms(&self) -> u64 {
-        self.retention_ms.min(RETENTION_DAYS_MAX * DAY_MS)
-    }
-
-    /// Returns the end of a lock that a volume gets now.
-    fn volume_lock_ms(&self) -> u64 {
-        let retention_ms = self.locked_retention_ms();
-        self.now_ms() + (retention_ms + retention_ms.min(SLACK_MAX_MS)).max(LOCK_MIN_MS)
-    }
-
-    /// Whether locks are set in compliance mode, and not in governance mode.
-    fn is_compliance(&self) -> bool {
-        self.support.is_default_compliance
-            || self.support.default_lock_ms <= self.locked_retention_ms()
-    }
-
-    /// Returns the lock of a new file. It replaces the bucket's default, and must not weaken that.
-    fn new_file_lock(&self, needed_ms: u64) -> VersionLock {
-        let default_ms = self.now_ms() + self.support.default_lock_ms.max(LOCK_MIN_MS);
-        VersionLock {
-            is_compliance: self.is_compliance(),
-            until_ms: needed_ms.max(default_ms),
-        }
-    }
-
-    fn note_refusal(&self, error: &io::Error) {
-        let reason = if error.kind() == io::ErrorKind::PermissionDenied {
-            format!("its key is denied {PUT_RETENTION}")
-        } else {
-            format!("the bucket rejects locks: {error}")
-        };
-        self.refusal.lock().get_or_insert(reason);
-    }
-
-    /// Describes all that is known to stand in the way of locks, or of freeing their space.
-    fn obstacles(&self) -> Vec<String> {
-        let mut obstacles = Vec::from_iter(self.refusal.lock().clone());
-        let lacking = self.support.lacking_permissions.iter();
-        // A condition of a policy may deny the probe, and allow the real locks.
-        let lacking = lacking.filter(|one| !self.support.has_object_lock || **one != PUT_RETENTION);
-        let lacking: Vec<_> = lacking.copied().collect();
-        if !lacking.is_empty() {
-            obstacles.push(format!("its key lacks {}", lacking.join(", ")));
-        }
-        if self.support.has_object_lock && !self.is_compliance() {
-            obstacles.push(format!(
-                "its locks are in governance mode, like the bucket's default retention of {}, which is longer than \
-                 backup.retention",
-                counted(self.support.default_lock_ms / DAY_MS, "day")
-            ));
-        }
-        if self.support.has_object_lock && self.retention_ms > self.locked_retention_ms() {
-            obstacles.push(format!(
-                "its locks last only {RETENTION_DAYS_MAX} days, which is less than backup.retention"
-            ));
-        }
-        obstacles
     }
 }

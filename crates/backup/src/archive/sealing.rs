@@ -11,8 +11,10 @@ use std::ops::Range;
 use bytes::Bytes;
 use cairn_crypto::{KeyId, KeyRing, MasterKey, WrappingKey};
 
-use super::volume::PACK_LEN;
 use crate::error::Error;
+
+/// Length of a pack's content in bytes. Part of the format.
+pub(super) const PACK_LEN: usize = 8 * 1024 * 1024;
 
 /// Length of the content of each frame but a pack's last, in bytes. Part of the format.
 pub(super) const FRAME_LEN: usize = 64 * 1024;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
-use super::volume::PACK_LEN;
+use super::sealing::PACK_LEN;
 
 /// Duration below which a whole pack is quick. Twice as many packs then still have time to spare.
 const QUICK_DURATION: Duration = Duration::from_secs(10);

@@ -14,7 +14,8 @@ use rocksdb::{
     WriteBatch,
 };
 
-use super::volume::{ItemPlace, Volume, VolumeSize, key_of};
+use super::layout::{ItemPlace, VolumeSize, key_of};
+use super::volume::Volume;
 use super::{Archive, Inventory, blocking};
 use crate::error::Error;
 

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use cairn_crypto::{KeyRing, MasterKey};
 use cairn_types::id::ClusterId;
 
-use super::volume::{ItemPlace, Reader, Writer};
+use super::layout::ItemPlace;
+use super::volume::{Reader, Writer};
 use super::{Archive, Inventory, KnownSizes};
+use crate::archive::point::Point;
 use crate::error::Error;
 use crate::places::memory::MemoryStore;
-use crate::points::Point;
 
 /// Returns an empty place, and the first history of a server in it.
 pub(crate) fn archive() -> (Arc<MemoryStore>, Archive) {
@@ -120,11 +121,11 @@ async fn point_is_read_only_with_its_key_and_under_its_own_name() {
     let point = archive.commit(draft(&archive, 1).await).await.unwrap();
     assert_eq!(archive.point(1).await.unwrap(), point);
 
-    let file = place.files.lock()[&archive.path(&super::point_name(1))].clone();
+    let file = place.files.lock()[&archive.path(&super::point::point_name(1))].clone();
     place
         .files
         .lock()
-        .insert(archive.path(&super::point_name(2)), file);
+        .insert(archive.path(&super::point::point_name(2)), file);
     assert!(matches!(archive.point(2).await, Err(Error::Damaged(_))));
 
     let other_keys = KeyRing::new(vec![MasterKey::generate()]);

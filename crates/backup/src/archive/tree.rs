@@ -13,23 +13,14 @@ mod nodes;
 mod tests;
 
 use bytes::{Buf, BufMut, Bytes};
-use serde::{Deserialize, Serialize};
 
-use super::volume::ItemPlace;
+use super::layout::{ItemPlace, Tree};
 use crate::error::Error;
 pub(crate) use build::{Leaves, TreeWriter};
 pub(crate) use nodes::{NodeCache, Nodes};
 
 /// Key and value.
 pub(crate) type Row = (Bytes, Bytes);
-
-/// Reference to a stored tree.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Tree {
-    pub(crate) root: ItemPlace,
-    /// Height of the root.
-    height: usize,
-}
 
 /// Position among the rows of a tree. Its methods block.
 pub(crate) struct TreeCursor<'a> {
@@ -115,13 +106,6 @@ impl TreeCursor<'_> {
         if let Some((_, index)) = self.path.last_mut() {
             *index += 1;
         }
-    }
-}
-
-impl ItemPlace {
-    /// Returns the error for an item whose content is not what its place in a point requires.
-    pub(crate) fn damaged(&self) -> Error {
-        Error::Damaged(format!("packs/{}-*", self.volume))
     }
 }
 

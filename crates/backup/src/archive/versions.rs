@@ -12,9 +12,10 @@ use bytes::Bytes;
 use cairn_meta::{BackupStore, FileVersion, FileVersions, VersionedFile};
 use futures::TryStreamExt;
 
-use super::{Archive, point_name, sealing};
+use super::point::point_name;
+use super::{Archive, sealing};
+use crate::archive::point::Point;
 use crate::error::Error;
-use crate::points::Point;
 
 /// Folders in which each name is written once.
 const WRITTEN_ONCE: [&str; 3] = ["points/", "volumes/", "packs/"];

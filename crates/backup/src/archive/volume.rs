@@ -5,13 +5,11 @@ use std::ops::Range;
 use bytes::Bytes;
 use cairn_engine::{DeclaredChecksums, Source};
 use cairn_runtime::random;
-use serde::{Deserialize, Serialize};
 
-use super::{Archive, sealing};
+use super::Archive;
+use super::layout::{ItemPlace, VolumeSize};
+use super::sealing::{PACK_LEN, SEALED_PACK_LEN};
 use crate::error::Error;
-
-/// Length of a pack's content in bytes. Part of the format.
-pub(super) const PACK_LEN: usize = 8 * 1024 * 1024;
 
 /// Usual length from which a volume takes no further item. An interrupted backup repeats its unfinished volumes.
 const VOLUME_LEN: usize = 128 * 1024 * 1024;
@@ -34,59 +32,6 @@ pub(crate) struct Volume {
     pub(crate) items: Vec<(String, usize)>,
     /// Length of `items` in JSON, once they are stored.
     list_len: usize,
-}
-
-/// Position of an item. Numbers are bytes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ItemPlace {
-    pub(crate) volume: String,
-    pub(crate) offset: usize,
-    pub(crate) len: usize,
-}
-
-impl ItemPlace {
-    /// Returns the volume's id, followed by offset and length (u64, big endian). Part of the format.
-    pub(crate) fn encode(&self) -> Vec<u8> {
-        let offset = (self.offset as u64).to_be_bytes();
-        let len = (self.len as u64).to_be_bytes();
-        [self.volume.as_bytes(), &offset, &len].concat()
-    }
-
-    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let (rest, len) = bytes.split_last_chunk()?;
-        let (volume, offset) = rest.split_last_chunk()?;
-        Some(Self {
-            volume: str::from_utf8(volume).ok()?.to_owned(),
-            offset: u64::from_be_bytes(*offset).try_into().ok()?,
-            len: u64::from_be_bytes(*len).try_into().ok()?,
-        })
-    }
-
-    pub(crate) fn range(&self) -> Range<usize> {
-        self.offset..self.offset + self.len
-    }
-}
-
-/// Lengths in bytes from which those of all files of a volume follow.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct VolumeSize {
-    pub(crate) items_len: usize,
-    pub(crate) list_len: usize,
-}
-
-impl VolumeSize {
-    /// Returns the names of the packs within their folder, with the lengths of their files.
-    pub(crate) fn packs(self, volume: &str) -> impl Iterator<Item = (String, u64)> {
-        (0..self.items_len.div_ceil(PACK_LEN)).map(move |number| {
-            let len = PACK_LEN.min(self.items_len - number * PACK_LEN);
-            (format!("{volume}-{number}"), sealing::pack_len(volume, len))
-        })
-    }
-}
-
-/// Returns the id of the master key of a volume, with which the volume's own id begins.
-pub(crate) fn key_of(volume: &str) -> &str {
-    volume.get(..16).unwrap_or(volume)
 }
 
 impl Volume {
@@ -173,8 +118,7 @@ impl<'a> Writer<'a> {
     pub(crate) async fn append(&mut self, mut bytes: Bytes) -> Result<(), Error> {
         while !bytes.is_empty() {
             let part = bytes.split_to(bytes.len().min(PACK_LEN - self.pack.len()));
-            self.pack
-                .reserve_exact(sealing::SEALED_PACK_LEN - self.pack.len());
+            self.pack.reserve_exact(SEALED_PACK_LEN - self.pack.len());
             self.pack.extend_from_slice(&part);
             self.len += part.len();
             if self.pack.len() == PACK_LEN {

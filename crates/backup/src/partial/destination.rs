@@ -28,7 +28,7 @@ use super::new_bucket::NewBucket;
 use super::plan::{check_writable, lacks_policy};
 use super::saved::SavedBucket;
 use super::sealing::Sealer;
-use super::{RunningStore, bucket_name};
+use super::store::{RunningStore, bucket_name};
 
 /// Bucket with its settings at the start of a step.
 pub(super) struct Destination {

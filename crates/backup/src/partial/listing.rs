@@ -13,7 +13,7 @@ use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::new_bucket::document_name;
 use super::saved::{SavedBucket, SavedPoint, inconsistent};
-use super::{RunningStore, bucket_name};
+use super::store::{RunningStore, bucket_name};
 
 /// Maximum number of entries on a page. The reply then fits a message, even if JSON escapes all bytes of all keys.
 const ENTRIES_MAX: u32 = 500;

@@ -20,7 +20,7 @@ use cairn_types::time::Timestamp;
 use cairn_types::version::Versioning;
 
 use super::saved::SavedBucket;
-use super::{RunningStore, bucket_name};
+use super::store::{RunningStore, bucket_name};
 
 /// Bucket to be created.
 pub(super) struct NewBucket {

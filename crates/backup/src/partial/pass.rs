@@ -14,7 +14,7 @@ use super::destination::Destination;
 use super::key::KeyRestorer;
 use super::new_bucket::NewBucket;
 use super::saved::{Entry, SavedPoint};
-use super::{RunningStore, bucket_name};
+use super::store::{RunningStore, bucket_name};
 
 /// Time after which a step begins no further batch.
 const STEP_INTERVAL: Duration = Duration::from_secs(2);

@@ -13,7 +13,7 @@ use cairn_types::version::Versioning;
 
 use super::new_bucket::NewBucket;
 use super::saved::{PointIndex, SavedBucket, SavedPoint};
-use super::{RunningStore, bucket_name};
+use super::store::{RunningStore, bucket_name};
 use crate::schedule::Site;
 
 /// Time for which earlier points are searched for a path that the newest one lacks.

@@ -20,7 +20,8 @@ use futures::future::{join_all, try_join_all};
 use tokio::sync::{Mutex, Semaphore};
 
 use super::SaveProgress;
-use crate::archive::volume::{CONCURRENCY, ItemPlace, SMALL_ITEM_LEN, Writer};
+use crate::archive::layout::ItemPlace;
+use crate::archive::volume::{CONCURRENCY, SMALL_ITEM_LEN, Writer};
 use crate::archive::{Archive, StoredItems};
 use crate::error::Error;
 

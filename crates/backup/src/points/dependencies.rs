@@ -9,7 +9,7 @@ use cairn_import::{Job, Phase};
 use cairn_master_key::{ClusterKeyList, secret_counts};
 use futures::TryStreamExt;
 
-use super::{Dependencies, Point};
+use crate::archive::point::{Dependencies, Point};
 
 /// Reads the present dependencies. Cost: all accounts, and the settings of all buckets.
 pub(crate) async fn read(meta: &MetaClient, ring: &KeyRing) -> Result<Dependencies> {

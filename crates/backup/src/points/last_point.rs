@@ -7,8 +7,8 @@ use anyhow::{Context, Result};
 use cairn_client::{MetaClient, WorkRecords};
 use serde::{Deserialize, Serialize};
 
-use super::{Point, PointId};
 use crate::archive::Archive;
+use crate::archive::point::{Point, PointId};
 
 const RECORD: &str = "last-backup";
 

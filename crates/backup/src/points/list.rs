@@ -11,7 +11,7 @@ use cairn_meta::BackupStore;
 use cairn_types::id::ClusterId;
 use futures::future::LocalBoxFuture;
 
-use super::{Lineage, Point, PointId};
+use crate::archive::point::{Lineage, Point, PointId};
 use crate::archive::{Archive, Inventory, KnownSizes};
 use crate::error::Error;
 

@@ -11,8 +11,9 @@ use cairn_meta::{BackupError, BackupStore, Restore, RestoreTarget, SavedGroup, S
 use cairn_types::id::{ClusterId, GroupId};
 use futures::future::BoxFuture;
 
-use super::{Point, PointReader};
-use crate::archive::{Archive, point_name};
+use super::PointReader;
+use crate::archive::Archive;
+use crate::archive::point::{Point, point_name};
 use crate::error::Error;
 use earlier::MetadataFiles;
 

@@ -6,10 +6,11 @@ use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::{Query, Refusal, View};
 use futures::future::BoxFuture;
 
-use super::Point;
 use crate::archive::Archive;
-use crate::archive::tree::{NodeCache, Nodes, Row, Tree, TreeCursor};
-use crate::archive::volume::{ItemPlace, Reader};
+use crate::archive::layout::{ItemPlace, Tree};
+use crate::archive::point::Point;
+use crate::archive::tree::{NodeCache, Nodes, Row, TreeCursor};
+use crate::archive::volume::Reader;
 use crate::error::Error;
 
 /// Length of the rows that `rows` returns at a time, in bytes.

@@ -23,8 +23,9 @@ use cairn_workers::BlobLease;
 use futures::future::BoxFuture;
 
 use super::blobs::{BlobCopier, BlobList, BlobSource, CopyPlan};
-use super::{Contents, GroupContents, Point};
-use crate::archive::tree::{Leaves, Tree, TreeWriter};
+use crate::archive::layout::Tree;
+use crate::archive::point::{Contents, GroupContents, Point};
+use crate::archive::tree::{Leaves, TreeWriter};
 use crate::archive::{Archive, StoredItems};
 use crate::error::Error;
 

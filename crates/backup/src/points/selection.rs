@@ -5,9 +5,9 @@ use std::fmt::Write;
 use anyhow::{Context, Result, bail};
 use cairn_admin_api::units::Time;
 
-use super::Point;
 use super::list::{Histories, History};
 use crate::archive::Archive;
+use crate::archive::point::Point;
 use crate::error::Error;
 
 impl Histories {

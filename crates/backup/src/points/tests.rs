@@ -7,9 +7,10 @@ use cairn_crypto::{KeyRing, MasterKey};
 use cairn_meta::BackupStore;
 use cairn_types::id::ClusterId;
 
-use super::{Histories, Point, has_other_server, list};
+use super::{Histories, has_other_server, list};
+use crate::archive::Archive;
+use crate::archive::point::{Point, point_name};
 use crate::archive::tests::draft;
-use crate::archive::{Archive, point_name};
 use crate::places::memory::MemoryStore;
 
 struct Place {

@@ -26,8 +26,8 @@ use futures::future::BoxFuture;
 
 use super::source::blob_volumes;
 use crate::archive::Archive;
+use crate::archive::point::Point;
 use crate::error::Error;
-use crate::points::Point;
 use meter::Meter;
 use transfer::Transfer;
 

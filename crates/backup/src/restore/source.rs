@@ -10,7 +10,8 @@ use cairn_crypto::KeyRing;
 use cairn_meta::{BackupStore, RestoreTarget};
 
 use crate::archive::Archive;
-use crate::points::{Histories, OpenPoint, Point, lacking_imports};
+use crate::archive::point::Point;
+use crate::points::{Histories, OpenPoint, lacking_imports};
 
 /// Backup that an operator has named for a restore.
 pub struct RestoreSource {

@@ -10,8 +10,8 @@ use cairn_crypto::{KeyRing, MasterKey};
 use super::marker::Marker;
 use super::source::shorter_retention;
 use super::{NewDirectories, RestoreJob, RestoreSource, ServerRestore, check_complete};
+use crate::archive::point::Point;
 use crate::places::Location;
-use crate::points::Point;
 use crate::test_server::TestServer;
 
 fn only(directory: &Path) -> NewDirectories {

@@ -10,11 +10,11 @@ use cairn_meta::{FileVersion, VersionedFile};
 use futures::{FutureExt, TryStreamExt, future};
 
 use super::{KEPT_MIN, VOLUME_FOLDERS, volume_of};
+use crate::archive::Ledger;
+use crate::archive::layout::key_of;
+use crate::archive::point::{Point, point_name};
 use crate::archive::versions::{Versions, contents, is_hidden, is_rejection};
-use crate::archive::volume::key_of;
-use crate::archive::{Ledger, point_name};
 use crate::error::Error;
-use crate::points::Point;
 
 /// Number of files that are deleted at the same time.
 const CONCURRENT_FILES: usize = 16;

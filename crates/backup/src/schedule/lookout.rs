@@ -13,9 +13,10 @@ use cairn_runtime::{error_chain, polling, threads};
 use tokio::sync::{Mutex, watch};
 
 use super::Site;
+use crate::archive::point::{Dependencies, Point};
 use crate::archive::{Archive, Inventory, KnownSizes};
 use crate::error::Error;
-use crate::points::{Dependencies, LastPoint, Point, dependencies};
+use crate::points::{LastPoint, dependencies};
 use crate::verification::Checks;
 
 /// Pause between two looks. In a directory, each look reads the newest point.

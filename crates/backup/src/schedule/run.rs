@@ -15,8 +15,9 @@ use cairn_types::name::{BucketName, ObjectKey};
 
 use super::{Depth, POLL_INTERVAL, Progress, Schedule, scratch};
 use crate::archive::Archive;
+use crate::archive::point::{Lineage, Point};
 use crate::error::Error;
-use crate::points::{LastPoint, Lineage, Point, SaveProgress, dependencies};
+use crate::points::{LastPoint, SaveProgress, dependencies};
 use crate::restore::new_target;
 
 /// Number of attempts to save a point while the store itself fails, as during an election in a data group.

@@ -6,9 +6,9 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use serde::{Deserialize, Serialize};
 
 use crate::archive::Archive;
+use crate::archive::point::Point;
 use crate::archive::volume::Volume;
 use crate::error::Error;
-use crate::points::Point;
 
 const FILE: &str = "checks";
 

@@ -9,10 +9,10 @@ use cairn_meta::{VersionLock, VersionedFile};
 use futures::{FutureExt, StreamExt, TryStreamExt, future, stream};
 use serde::{Deserialize, Serialize};
 
-use super::{Locker, PUT_RETENTION};
+use super::locker::{Locker, PUT_RETENTION};
 use crate::archive::Archive;
+use crate::archive::layout::VolumeSize;
 use crate::archive::versions::{Versions, contents, is_rejection};
-use crate::archive::volume::VolumeSize;
 use crate::error::Error;
 
 const FILE: &str = "locks";

@@ -10,11 +10,12 @@ use cairn_runtime::{ManualClock, SharedClock};
 use cairn_types::id::ClusterId;
 use cairn_types::time::Timestamp;
 
-use super::{DAY_MS, LockUsage};
+use super::locker::DAY_MS;
+use crate::archive::point::{Point, point_name};
 use crate::archive::tests::draft;
-use crate::archive::{Archive, Inventory, KnownSizes, point_name};
+use crate::archive::{Archive, Inventory, KnownSizes, LockUsage};
 use crate::places::s3_server::{S3Server, Version};
-use crate::points::{Histories, Point};
+use crate::points::Histories;
 
 const RETENTION_DAYS: u64 = 10;
 

@@ -4,24 +4,11 @@
 //! locked under that name. Its operators rely on the locks, and their buckets have no lifecycle rule that would free
 //! the space behind delete markers. So a store that has locked at a place goes on doing that.
 
-use std::sync::Arc;
-
 use futures::future::BoxFuture;
-use tokio::sync::OnceCell;
 
 use super::Ledger;
-use crate::archive::Archive;
+use crate::archive::{Archive, LockUsage};
 use crate::error::Error;
-
-/// Condition under which files are locked, and are read and deleted by version.
-#[derive(Clone, Default)]
-pub(crate) enum LockUsage {
-    /// The place has Object Lock.
-    #[default]
-    Always,
-    /// The place has locks of the store already. Clones share the answer, which is looked up once.
-    IfBegun(Arc<OnceCell<bool>>),
-}
 
 impl Archive {
     /// Returns the archive with another condition for the use of Object Lock.

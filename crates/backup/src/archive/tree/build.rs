@@ -6,8 +6,9 @@ use bytes::Bytes;
 use ring::digest::{SHA256, digest};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{Row, Tree, encode_row};
-use crate::archive::volume::{ItemPlace, Writer};
+use super::{Row, encode_row};
+use crate::archive::layout::{ItemPlace, Tree};
+use crate::archive::volume::Writer;
 use crate::archive::{Archive, StoredItems, blocking};
 use crate::error::Error;
 

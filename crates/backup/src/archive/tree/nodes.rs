@@ -14,8 +14,8 @@ use cairn_runtime::threads;
 use tokio::sync::{Mutex, OwnedMutexGuard, mpsc, oneshot};
 
 use crate::archive::Archive;
+use crate::archive::layout::ItemPlace;
 use crate::archive::sealing::FRAME_LEN;
-use crate::archive::volume::ItemPlace;
 use crate::error::Error;
 
 /// Bytes of all windows together. A window counts as one frame at least.

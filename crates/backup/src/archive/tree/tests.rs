@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Leaves, NodeCache, Nodes, Row, Tree, TreeWriter};
+use super::{Leaves, NodeCache, Nodes, Row, TreeWriter};
+use crate::archive::layout::Tree;
 use crate::archive::tests::archive;
 use crate::archive::{Archive, StoredItems};
 use crate::error::Error;

@@ -10,9 +10,9 @@ use cairn_meta::BackupStore;
 use tokio::sync::Mutex;
 
 use crate::archive::Archive;
+use crate::archive::point::Point;
 use crate::archive::volume::{Reader, Volume};
 use crate::error::Error;
-use crate::points::Point;
 
 /// Files of the metadata's backup that belong to a point.
 pub(super) struct MetadataFiles {

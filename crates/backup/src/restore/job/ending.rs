@@ -15,7 +15,8 @@ use futures::future::try_join_all;
 
 use super::RestoreJob;
 use crate::archive::Archive;
-use crate::points::{LastPoint, Point};
+use crate::archive::point::Point;
+use crate::points::LastPoint;
 
 /// Number of blobs per query.
 const PAGE_LEN: u32 = 500;

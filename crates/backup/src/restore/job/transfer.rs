@@ -19,7 +19,8 @@ use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 
 use super::meter::Meter;
 use crate::archive::Archive;
-use crate::archive::volume::{ItemPlace, Reader, Volume};
+use crate::archive::layout::ItemPlace;
+use crate::archive::volume::{Reader, Volume};
 use crate::error::Error;
 
 /// Memory of the process for each lane, of which a lane uses about an eighth.

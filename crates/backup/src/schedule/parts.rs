@@ -1,0 +1,43 @@
+//! Settings and clients with which a process starts the schedule.
+
+use std::time::Duration;
+
+use cairn_client::ShardClient;
+use cairn_crypto::KeyRing;
+use cairn_identity::IdentityService;
+use cairn_runtime::{Metrics, Tasks};
+
+use super::LocalMetadata;
+use crate::points::Origin;
+
+/// Times of the backup of everything.
+#[derive(Debug, Clone, Copy)]
+pub struct ScheduleSettings {
+    /// Time between two points.
+    pub interval: Duration,
+    /// Age at which a point is deleted, counted from the newest one.
+    pub retention: Duration,
+    /// Time within which each file of the newest point is read back; 0 for only on request.
+    pub verify_period: Duration,
+    /// Whether `backup.url` names the place. That name begins no locks, leaves the gauges `cairn_backup_…` to the
+    /// metadata's backup, and keeps showing the last requested check after later points.
+    pub is_named_by_url: bool,
+}
+
+/// Parts of a running store that the schedule uses.
+pub struct ScheduleParts {
+    /// Source of the blobs, and client of the metadata.
+    pub origin: Origin,
+    /// Metadata nodes of this process.
+    pub local: LocalMetadata,
+    /// Master keys, of which the first encrypts new files.
+    pub keys: KeyRing,
+    /// Users and encryption keys of the store, for restores into it.
+    pub identities: IdentityService,
+    /// Client of the disks, with which such restores find lost blobs.
+    pub shards: ShardClient,
+    /// Registry for the backup's counters and gauges.
+    pub metrics: Metrics,
+    /// Tasks with which the schedule and its calls stop.
+    pub tasks: Tasks,
+}
