@@ -7,6 +7,7 @@ use cairn_identity::{Directory, User};
 use cairn_policy::acl::{Acl, CannedAcl, Grant};
 use cairn_policy::ownership::AclRefusal;
 use cairn_s3::code::Code;
+use cairn_s3::compatibility::Compatibility;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::{
     AclInput, GrantSource, ObjectSettingsInput, check_retention_is_in_future, resolve_grants,
@@ -92,7 +93,7 @@ impl RequestedAcl {
     pub(crate) async fn resolve(gateway: &Gateway, input: AclInput) -> Result<Self, ApiError> {
         Ok(match input {
             AclInput::Unspecified => Self::Absent,
-            AclInput::Canned(canned) if gateway.config.mode.tolerates_canned_acls() => {
+            AclInput::Canned(canned) if gateway.config.compatibility.tolerates_canned_acls() => {
                 Self::Optional(canned)
             }
             AclInput::Canned(canned) => Self::Canned(canned),
@@ -184,12 +185,6 @@ impl RequestedAcl {
 }
 
 impl BucketRules {
-    /// Whether the ACLs of uploads are dropped instead of rejected, so that the clients of an imported bucket go on
-    /// working.
-    pub(crate) fn ignores_acls(&self) -> bool {
-        self.source.accepts_acls && !self.ownership.has_acls()
-    }
-
     /// Returns the owner and the ACL to store with a new object. `writer` is `None` for an anonymous caller.
     /// The returned owner is `None` if the bucket owner owns the object. The returned ACL is `None` if it
     /// would grant access only to the owner.
@@ -231,9 +226,12 @@ impl BucketRules {
     ///
     /// # Errors
     /// `AccessControlListNotSupported`.
-    pub(crate) fn check_acl_change(&self, requested: &RequestedAcl) -> Result<(), ApiError> {
-        let is_tolerant = self.ignores_acls() || matches!(requested, RequestedAcl::Optional(_));
-        if is_tolerant && requested.canned() == Some(CannedAcl::Private) {
+    pub(crate) fn check_acl_change(
+        &self,
+        requested: &RequestedAcl,
+        compatibility: Compatibility,
+    ) -> Result<(), ApiError> {
+        if compatibility.accepts_private_acl() && requested.canned() == Some(CannedAcl::Private) {
             return Ok(());
         }
         let canned = requested.canned();
@@ -292,7 +290,11 @@ fn resolve_acl_among(
     source: GrantSource,
 ) -> Result<Acl, S3Error> {
     let users = directory.accounts();
-    let accepts_iam_users = gateway.config.dialect.accepts_grants_to_iam_users();
+    let accepts_iam_users = gateway
+        .config
+        .compatibility
+        .dialect()
+        .accepts_grants_to_iam_users();
     let exists = |id: &CanonicalId| {
         id == gateway.identities.root_id()
             || users.account(id).is_some()

@@ -32,13 +32,12 @@ use cairn_policy::ownership::Ownership;
 use cairn_policy::user_names::split_tenant;
 use cairn_policy::{AccountNumber, Resource};
 use cairn_s3::code::Code;
-use cairn_s3::dialect::Dialect;
+use cairn_s3::compatibility::Compatibility;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::check_expected_owner;
 use cairn_s3::operations::Operation;
 use cairn_s3::route::{RequestTarget, Route};
 use cairn_types::id::BucketId;
-use cairn_types::mode::Mode;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::BucketSettings;
@@ -88,6 +87,14 @@ enum AuthorizationStage {
 }
 
 impl AuthorizedRequest {
+    /// Returns the decisions for the request, with the origin of the bucket that it addresses.
+    pub(crate) fn compatibility(&self) -> Compatibility {
+        match &self.bucket {
+            Some(access) => access.compatibility(),
+            None => self.caller.compatibility,
+        }
+    }
+
     /// Returns the permission checker for the bucket that the request addresses.
     ///
     /// # Errors
@@ -136,8 +143,6 @@ impl AuthorizationStage {
 /// Authorizes each request against the rules of its bucket. Clones share the cache of rules.
 #[derive(Clone)]
 pub(crate) struct Authorizer {
-    dialect: Dialect,
-    mode: Mode,
     identities: IdentityService,
     rules: RulesCache,
     limits: RateLimiter,
@@ -147,16 +152,8 @@ pub(crate) struct Authorizer {
 
 impl Authorizer {
     /// Creates an authorizer with an empty cache.
-    pub(crate) fn new(
-        dialect: Dialect,
-        mode: Mode,
-        identities: IdentityService,
-        limits: RateLimiter,
-        keys: Keys,
-    ) -> Self {
+    pub(crate) fn new(identities: IdentityService, limits: RateLimiter, keys: Keys) -> Self {
         Self {
-            dialect,
-            mode,
             identities,
             rules: RulesCache::default(),
             limits,
@@ -182,7 +179,7 @@ impl Authorizer {
         let caller = Arc::new(caller);
         let name = match &route.target {
             RequestTarget::Service => {
-                self.authorize_service(&caller, route)?;
+                authorize_service(&caller, route)?;
                 return Ok(AuthorizedRequest {
                     caller,
                     bucket: None,
@@ -213,7 +210,9 @@ impl Authorizer {
             Box::pin(access.authorize_operation(route, &parts.headers)).await?;
             return Err(malformed.into());
         }
-        self.check_anonymous_upload(&access, route)?;
+        if caller.identity.is_none() && route.operation == Operation::CreateMultipartUpload {
+            Box::pin(check_anonymous_upload(&access)).await?;
+        }
         access.check_payer().await?;
         let stage = AuthorizationStage::of(route.operation);
         if stage == AuthorizationStage::BeforeOperationWithFreshRules {
@@ -226,36 +225,6 @@ impl Authorizer {
             caller,
             bucket: Some(access),
         })
-    }
-
-    /// Rejects `CreateMultipartUpload` without a signature, unless the dialect or the mode allows it, or the bucket is
-    /// from MinIO.
-    fn check_anonymous_upload(&self, access: &BucketAccess, route: &Route) -> Result<(), S3Error> {
-        let is_anonymous_upload = access.caller().identity.is_none()
-            && route.operation == Operation::CreateMultipartUpload;
-        let is_allowed = self.dialect.allows_anonymous_multipart_uploads()
-            || self.mode.allows_anonymous_multipart_uploads();
-        if is_anonymous_upload && !is_allowed && !access.rules().source.is_minio {
-            let message =
-                "Anonymous users cannot initiate multipart uploads.  Please authenticate.";
-            return Err(S3Error::with_message(Code::AccessDenied, message));
-        }
-        Ok(())
-    }
-
-    /// Authorizes a request for the service itself. Allows anonymous callers to list buckets if the dialect returns
-    /// an empty list to them. `ListBuckets` authorizes the other callers, because their lists depend on their rights.
-    fn authorize_service(&self, caller: &RequestCaller, route: &Route) -> Result<(), ApiError> {
-        if route.operation == Operation::ListBuckets
-            && (caller.identity.is_some() || self.dialect.lists_no_buckets_to_anonymous())
-        {
-            return Ok(());
-        }
-        caller.authorize(
-            route.operation.row().action,
-            Resource::Service,
-            &Context::new(),
-        )
     }
 
     /// Creates a `BucketAccess` for the caller, using the bucket's cached rules if there are any. Does not
@@ -308,6 +277,33 @@ impl Authorizer {
         self.rules.insert(current.bucket.bucket, &rules);
         Ok((current.bucket, rules))
     }
+}
+
+/// Checks that the bucket accepts `CreateMultipartUpload` without a signature. Uses the current rules, because the
+/// settings guard repeats only the checks of permissions.
+async fn check_anonymous_upload(access: &BucketAccess) -> Result<(), ApiError> {
+    access.refresh_rules().await?;
+    if access.compatibility().allows_anonymous_multipart_uploads() {
+        return Ok(());
+    }
+    let message = "Anonymous users cannot initiate multipart uploads.  Please authenticate.";
+    Err(S3Error::with_message(Code::AccessDenied, message).into())
+}
+
+/// Authorizes a request for the service itself. Allows anonymous callers to list buckets if the dialect returns
+/// an empty list to them. `ListBuckets` authorizes the other callers, because their lists depend on their rights.
+fn authorize_service(caller: &RequestCaller, route: &Route) -> Result<(), ApiError> {
+    let dialect = caller.compatibility.dialect();
+    if route.operation == Operation::ListBuckets
+        && (caller.identity.is_some() || dialect.lists_no_buckets_to_anonymous())
+    {
+        return Ok(());
+    }
+    caller.authorize(
+        route.operation.row().action,
+        Resource::Service,
+        &Context::new(),
+    )
 }
 
 /// Looks up the account of a bucket, and parses the bucket's settings.

@@ -40,7 +40,7 @@ impl Gateway {
             RequestTarget::Bucket(bucket) => (bucket, "BUCKET"),
             RequestTarget::Object(bucket, _) => (bucket, "OBJECT"),
         };
-        let dialect = self.config.dialect;
+        let dialect = self.config.compatibility.dialect();
         let headers = match self.cors_rules(Some(bucket)).await {
             Ok(rules) => preflight(rules.as_ref(), &parts.headers, resource_type, dialect),
             Err(error) if error.code() == Code::NoSuchBucket => {
@@ -105,7 +105,7 @@ impl Gateway {
             return None;
         }
         let rules = self.default_cors_rules();
-        let dialect = self.config.dialect;
+        let dialect = self.config.compatibility.dialect();
         let headers = preflight(rules.as_ref(), &parts.headers, "SERVICE", dialect).ok()?;
         Some(output::preflight(headers).map(ResponseBody::full))
     }

@@ -31,8 +31,10 @@ impl Gateway {
     ) -> Result<(), S3Error> {
         let is_accepted = origin.encryption != origin::Encryption::Plain
             || origin.client.is_some_and(|client| client.is_loopback())
-            || self.config.mode.accepts_customer_keys_without_tls()
-            || !self.config.dialect.requires_tls_for_customer_keys();
+            || self
+                .config
+                .compatibility
+                .accepts_customer_keys_without_tls();
         if !is_accepted && has_customer_key(headers) {
             return Err(CustomerKey::insecure_connection());
         }
@@ -69,7 +71,9 @@ impl Gateway {
         };
         let customer = customer.map(wrapping_key);
         match self.keys.open(encryption, customer.as_ref()).await {
-            Err(KeyError::WrongCustomerKey) => Err(usage.wrong_key(self.config.dialect).into()),
+            Err(KeyError::WrongCustomerKey) => {
+                Err(usage.wrong_key(self.config.compatibility.dialect()).into())
+            }
             opened => opened
                 .map(Some)
                 .map_err(|error| key_failure(&self.config.region, error)),
@@ -139,13 +143,20 @@ impl Gateway {
     ) {
         if let Some(Encryption { mode, .. }) = encryption {
             let key_id = |id: &str| self.reported_key_id(id);
-            set_encryption(headers, mode, customer, self.config.dialect, key_id);
+            set_encryption(
+                headers,
+                mode,
+                customer,
+                self.config.compatibility.dialect(),
+                key_id,
+            );
         }
     }
 
     /// Returns the id by which responses name a KMS key. An ARN stays as the client has sent it.
     fn reported_key_id(&self, id: &str) -> String {
-        let is_expanded = self.config.dialect.reports_kms_key_as_arn() && !id.starts_with("arn:");
+        let is_expanded =
+            self.config.compatibility.dialect().reports_kms_key_as_arn() && !id.starts_with("arn:");
         match key_name(id).filter(|_| is_expanded) {
             Some(name) => key_arn(&self.config.region, name),
             None => id.to_owned(),
@@ -184,7 +195,9 @@ const fn wrapping_key(customer: &CustomerKey) -> WrappingKey {
 #[cfg(test)]
 mod tests {
     use cairn_runtime::SystemClock;
+    use cairn_s3::compatibility::Compatibility;
     use cairn_s3::dialect::Dialect;
+    use cairn_types::mode::Mode;
     use http::HeaderValue;
 
     use super::*;
@@ -212,7 +225,7 @@ mod tests {
             (Dialect::Aws, local, Plain, key, true),
             (Dialect::Ceph, remote, Plain, key, true),
         ] {
-            gateway.config.dialect = dialect;
+            gateway.config.compatibility = Compatibility::new(Mode::Cluster, dialect);
             let mut headers = HeaderMap::new();
             headers.insert(name, HeaderValue::from_static("value"));
             let origin = Origin::direct((address, 1).into(), transport);

@@ -144,9 +144,8 @@ use cairn_runtime::slots::Slots;
 use cairn_runtime::{Metrics, SharedClock, process, timer_now};
 use cairn_s3::auth::Authenticator;
 use cairn_s3::code::Code;
-use cairn_s3::dialect::Dialect;
+use cairn_s3::compatibility::Compatibility;
 use cairn_s3::route::Addressing;
-use cairn_types::mode::Mode;
 use tokio::time::Instant;
 
 pub use active_storage::ActiveStorageConfig;
@@ -184,12 +183,11 @@ const QUERY_BUDGET_BYTES: u64 = 32 * 1024 * 1024;
 /// Settings of a gateway.
 #[derive(Debug, Clone)]
 pub struct GatewayConfig {
-    /// Mode of the process, whose decisions the handlers follow.
-    pub mode: Mode,
+    /// Mode and dialect of the server. A handler uses its request's value, which also has the client and
+    /// the bucket's origin.
+    pub compatibility: Compatibility,
     /// Region reported for all buckets.
     pub region: String,
-    /// S3 server whose behaviour the gateway follows where implementations differ.
-    pub dialect: Dialect,
     /// Domains for virtual-hosted requests: `bucket.domain` addresses a bucket.
     pub domains: Vec<String>,
     /// Whether new buckets block public access.
@@ -288,14 +286,14 @@ impl Gateway {
         metrics: Metrics,
     ) -> Self {
         let identities = Arc::new(services.identities);
-        let addressing =
-            Addressing::new(config.domains.iter().cloned()).with_dialect(config.dialect);
+        let addressing = Addressing::new(config.domains.iter().cloned())
+            .with_dialect(config.compatibility.dialect());
         let limits = RateLimiter::new(engine.buckets().meta().clone(), metrics.clone());
         Self {
             logs: Arc::new(RequestLogs {
                 access: AccessLogs::new(
                     AccessLogConfig::default(),
-                    config.dialect,
+                    config.compatibility.dialect(),
                     engine.buckets(),
                     &metrics,
                 ),
@@ -305,8 +303,6 @@ impl Gateway {
                 clock: Arc::clone(&clock),
             }),
             authorizer: Arc::new(Authorizer::new(
-                config.dialect,
-                config.mode,
                 identities.service.clone(),
                 limits.clone(),
                 services.keys.clone(),

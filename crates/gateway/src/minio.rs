@@ -4,13 +4,14 @@ mod admin;
 mod trace;
 
 use cairn_s3::code::Code;
+use cairn_s3::compatibility::Compatibility;
 use cairn_s3::empty_values;
 use cairn_s3::error::S3Error;
 use cairn_s3::operations::Operation;
 use cairn_s3::query::Query;
 use cairn_s3::route::Route;
+use http::HeaderMap;
 use http::request::Parts;
-use http::{HeaderMap, StatusCode, header};
 
 use crate::Gateway;
 use crate::api_error::ApiError;
@@ -47,12 +48,12 @@ pub(crate) fn is_admin_request(gateway: &Gateway, parts: &Parts) -> bool {
 }
 
 /// Whether a request that S3 takes for a listing is for MinIO's stream of events.
-pub(crate) fn is_event_stream(gateway: &Gateway, parts: &Parts, route: &Route) -> bool {
+pub(crate) fn is_event_stream(compatibility: Compatibility, route: &Route) -> bool {
     matches!(
         route.operation,
         Operation::ListObjects | Operation::ListBuckets
     ) && route.query.contains("events")
-        && expects_minio(gateway, &parts.headers)
+        && compatibility.recognizes_minio_extensions()
 }
 
 /// Routes a stream of events to the change feed, whose permission it needs.
@@ -73,7 +74,7 @@ pub(crate) async fn route_event_stream(
 pub(crate) fn refuse_api(gateway: &Gateway, parts: &Parts) -> Result<(), S3Error> {
     let message = if is_below(gateway, parts, &["/minio/kms/v1/"]) {
         "Cairn does not have MinIO's API for encryption keys. Use `cairn admin key`."
-    } else if gateway.config.mode.rejects_minio_metrics_paths()
+    } else if gateway.config.compatibility.rejects_minio_metrics_paths()
         && is_below(gateway, parts, &METRICS_PATHS)
     {
         "Cairn does not have MinIO's metrics. Its own are at /metrics on the console's port."
@@ -85,13 +86,13 @@ pub(crate) fn refuse_api(gateway: &Gateway, parts: &Parts) -> Result<(), S3Error
 
 /// Refuses the headers of extensions. For other clients they mean nothing, as on AWS.
 pub(crate) fn refuse_headers(
-    gateway: &Gateway,
+    compatibility: Compatibility,
     operation: Operation,
     headers: &HeaderMap,
 ) -> Result<(), S3Error> {
     for (_, name) in HEADERS.iter().filter(|(of, _)| *of == operation) {
         if headers.get(*name).is_some_and(|value| value == "true")
-            && expects_minio(gateway, headers)
+            && compatibility.recognizes_minio_extensions()
         {
             let message = format!("Cairn does not have MinIO's extension {name}.");
             return Err(S3Error::with_message(Code::NotImplemented, message));
@@ -102,11 +103,7 @@ pub(crate) fn refuse_headers(
 
 /// Removes the empty headers and parameters that MinIO ignores. In a change, an empty version id stays
 /// an error, because the current version would be changed instead.
-pub(crate) fn remove_empty_values(gateway: &Gateway, parts: &mut Parts, query: &mut Query) {
-    if !expects_minio(gateway, &parts.headers) {
-        return;
-    }
-    empty_values::remove_checksums_and_ownership(&mut parts.headers);
+pub(crate) fn remove_empty_values(parts: &mut Parts, query: &mut Query) {
     empty_values::remove_headers(&mut parts.headers, |name| {
         name == "x-amz-object-lock-legal-hold"
     });
@@ -114,24 +111,6 @@ pub(crate) fn remove_empty_values(gateway: &Gateway, parts: &mut Parts, query: &
         query.remove_if_empty("encoding-type");
         query.remove_if_empty("versionId");
     }
-}
-
-/// Changes the status of a success where MinIO's SDK for Node.js takes that of AWS for an error.
-pub(crate) fn adjust_status(
-    gateway: &Gateway,
-    operation: Operation,
-    headers: &HeaderMap,
-    status: &mut StatusCode,
-) {
-    if operation == Operation::PutBucketTagging && expects_minio(gateway, headers) {
-        *status = StatusCode::OK;
-    }
-}
-
-fn expects_minio(gateway: &Gateway, headers: &HeaderMap) -> bool {
-    let agent = headers.get(header::USER_AGENT);
-    gateway.config.mode.expects_only_minio_clients()
-        || agent.is_some_and(|agent| agent.as_bytes().starts_with(b"MinIO "))
 }
 
 fn is_below(gateway: &Gateway, parts: &Parts, starts: &[&str]) -> bool {

@@ -64,6 +64,8 @@ use cairn_policy::{Action, CanonicalId, Identity};
 use cairn_s3::auth::Verified;
 use cairn_s3::body::{BodyDeclaration, VerifiedBody};
 use cairn_s3::code::Code;
+use cairn_s3::compatibility::Compatibility;
+use cairn_s3::dialect::Dialect;
 use cairn_s3::error::{ErrorFormat, S3Error};
 use cairn_s3::input::{ObjectSettingsInput, Request, UploadInput, write_condition_name};
 use cairn_s3::operations::{BodyKind, Operation};
@@ -293,13 +295,23 @@ pub(crate) fn not_implemented(operation: Operation) -> ApiError {
 
 impl<'a> OperationContext<'a> {
     /// Returns the view of the request that the operations' input parsers take.
-    pub(crate) const fn request(&self) -> Request<'a> {
+    pub(crate) fn request(&self) -> Request<'a> {
         Request {
             parts: self.parts,
             route: self.route,
             verified: self.verified,
-            dialect: self.gateway.config.dialect,
+            compatibility: self.compatibility(),
         }
+    }
+
+    /// Returns the decisions in which S3 servers differ, for this request and its bucket.
+    pub(crate) fn compatibility(&self) -> Compatibility {
+        self.authorized.compatibility()
+    }
+
+    /// Returns the dialect, for the decisions that depend on nothing else.
+    pub(crate) const fn dialect(&self) -> Dialect {
+        self.gateway.config.compatibility.dialect()
     }
 
     /// Returns the engine without a settings guard.
@@ -411,7 +423,7 @@ impl<'a> OperationContext<'a> {
     /// Responds with the result of an operation, and begins the response early if it is slow: see
     /// `delayed_response`.
     pub(crate) async fn respond_delayed(&self, mut operation: SlowOperation) -> OperationResult {
-        let format = ErrorFormat::of(self.parts, self.gateway.config.dialect);
+        let format = ErrorFormat::of(self.parts, self.dialect());
         let condition = write_condition_name(&self.parts.headers);
         let request_id = self.request_id;
         let work = operation.work;
@@ -429,7 +441,7 @@ impl<'a> OperationContext<'a> {
             operation,
             headers,
             self.verified,
-            self.gateway.config.dialect,
+            self.dialect(),
         )?)
     }
 
@@ -463,7 +475,7 @@ impl<'a> OperationContext<'a> {
 
     /// Returns an ACL as XML, with the display names of all accounts if the dialect shows them.
     pub(crate) fn acl_document(&self, owner: &CanonicalId, acl: &Acl) -> Bytes {
-        let dialect = self.gateway.config.dialect;
+        let dialect = self.dialect();
         let text = write_access_control(dialect, owner, acl, |id| {
             let display_name = self.gateway.identities.owner(id.as_str()).display_name;
             Some(display_name).filter(|name| dialect.shows_display_names() && !name.is_empty())
@@ -535,11 +547,7 @@ impl<'a> OperationContext<'a> {
         ids.dedup();
         let owners = ids.into_iter().map(|id| self.owner(Some(id)));
         let owners = owners.collect::<Result<Vec<_>, _>>()?;
-        Ok(Owners::new(
-            self.owner(None)?,
-            owners,
-            self.gateway.config.dialect,
-        ))
+        Ok(Owners::new(self.owner(None)?, owners, self.dialect()))
     }
 }
 

@@ -18,6 +18,7 @@ use std::time::Duration;
 use cairn_runtime::disk_sleep;
 use cairn_s3::auth::Verified;
 use cairn_s3::code::Code;
+use cairn_s3::compatibility::Compatibility;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::error::{ErrorContext, ErrorFormat};
 use cairn_s3::input::write_condition_name;
@@ -162,7 +163,7 @@ impl Gateway {
                 if let Some(server) = &self.config.one_server {
                     server.explain_full_memory(&mut error);
                 }
-                let format = ErrorFormat::of(&parts, self.config.dialect);
+                let format = ErrorFormat::of(&parts, self.config.compatibility.dialect());
                 let mut response =
                     span.in_scope(|| error_response(&error, &parts, &format, request_id));
                 self.add_rgw_delete_marker_header(&error, &parts, response.headers_mut());
@@ -193,8 +194,9 @@ impl Gateway {
             return Ok(response);
         }
         minio::refuse_api(self, parts)?;
+        let compatibility = self.config.compatibility.for_client(&parts.headers);
         let mut route = self.route(parts).await?;
-        if minio::is_event_stream(self, parts, &route) {
+        if minio::is_event_stream(compatibility, &route) {
             minio::route_event_stream(self, &mut route).boxed().await?;
         }
         let row = route.operation.row();
@@ -224,10 +226,10 @@ impl Gateway {
             let known = verified.identity().ok_or(Code::AccessDenied);
             return Err(known.map_or_else(ApiError::from, |_| ops::not_implemented(row.operation)));
         }
-        self.normalize(parts, &mut route, &verified, &payload)?;
+        normalize(parts, &mut route, &verified, &payload, compatibility)?;
 
-        let caller = RequestCaller::new(&verified, parts, &route, self.environment(origin));
-        let caller = caller
+        let environment = self.environment(origin);
+        let caller = RequestCaller::new(&verified, parts, &route, environment, compatibility)
             .with_signer(signer)
             .with_request(request_id, row.operation);
         let dev = &mut record.dev;
@@ -256,30 +258,7 @@ impl Gateway {
         let mut response = response.map_err(|error| error.with_resource(&route))?;
         self.observe_write(row.operation).await;
         bucket_headers::add_charge(&mut response, &authorized);
-        minio::adjust_status(self, row.operation, &parts.headers, response.status_mut());
         Ok(response.map(|body| body.guarded(|| context.recheck())))
-    }
-
-    /// Turns query parameters into headers, and removes empty options. This follows authentication, because the
-    /// signature covers the request as it was sent.
-    fn normalize(
-        &self,
-        parts: &mut Parts,
-        route: &mut Route,
-        verified: &Verified,
-        payload: &RequestPayload,
-    ) -> Result<(), ApiError> {
-        // The signature of a form covers only its fields.
-        if let RequestPayload::Body(_) = payload {
-            let signature = verified.signature_method();
-            query_headers::hoist(&mut parts.headers, &route.query, signature)?;
-        }
-        empty_values::remove(&mut parts.headers, &mut route.query);
-        if self.config.dialect.accepts_empty_checksum_and_ownership() {
-            empty_values::remove_checksums_and_ownership(&mut parts.headers);
-        }
-        minio::remove_empty_values(self, parts, &mut route.query);
-        Ok(())
     }
 
     /// Runs the checks whose results only an authorized caller may see.
@@ -293,10 +272,10 @@ impl Gateway {
         note::decided();
         // Rejects headers and parameters that need unimplemented features.
         unsupported::refuse(parts, &route.query)?;
-        minio::refuse_headers(self, route.operation, &parts.headers)?;
+        minio::refuse_headers(authorized.compatibility(), route.operation, &parts.headers)?;
         self.check_key_transport(&parts.headers, origin)?;
         if let Some(access) = &authorized.bucket {
-            access.prepare_for_import(route, &parts.headers).await?;
+            access.prepare_for_import(route).await?;
             access.check_key_of_write(route, &parts.headers).await?;
         }
         Ok(())
@@ -334,7 +313,7 @@ impl Gateway {
     ) {
         let is_read = matches!(parts.method, Method::GET | Method::HEAD);
         let is_missing = error.code() == Code::NoSuchKey && error.delete_marker.is_none();
-        if self.config.dialect.serves_rgw_extensions() && is_read && is_missing {
+        if self.config.compatibility.dialect().serves_rgw_extensions() && is_read && is_missing {
             headers.insert("x-amz-delete-marker", HeaderValue::from_static("false"));
         }
     }
@@ -360,6 +339,30 @@ impl Gateway {
             sent_bytes: 0,
         }
     }
+}
+
+/// Turns query parameters into headers, and removes empty options. This follows authentication, because the
+/// signature covers the request as it was sent.
+fn normalize(
+    parts: &mut Parts,
+    route: &mut Route,
+    verified: &Verified,
+    payload: &RequestPayload,
+    compatibility: Compatibility,
+) -> Result<(), ApiError> {
+    // The signature of a form covers only its fields.
+    if let RequestPayload::Body(_) = payload {
+        let signature = verified.signature_method();
+        query_headers::hoist(&mut parts.headers, &route.query, signature)?;
+    }
+    empty_values::remove(&mut parts.headers, &mut route.query);
+    if compatibility.accepts_empty_checksum_and_ownership() {
+        empty_values::remove_checksums_and_ownership(&mut parts.headers);
+    }
+    if compatibility.accepts_empty_values_as_minio() {
+        minio::remove_empty_values(parts, &mut route.query);
+    }
+    Ok(())
 }
 
 /// Creates the span of a request. Its field `operation` is recorded once the request is routed.

@@ -217,8 +217,12 @@ mod tests {
         let gateway = test_gateway::without_metadata(&SystemClock::shared());
         let root = Identity::root(gateway.identities.root_id().clone());
         let environment = gateway.own_environment();
-        let caller =
-            RequestCaller::of_background_work(Arc::new(root), RequestTarget::Service, environment);
+        let caller = RequestCaller::of_background_work(
+            Arc::new(root),
+            RequestTarget::Service,
+            environment,
+            gateway.config.compatibility,
+        );
         Recheck {
             running: Some(decision.boxed()),
             ..gateway.recheck(&Arc::new(caller), None)

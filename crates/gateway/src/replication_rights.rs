@@ -90,7 +90,12 @@ impl Gateway {
         key: &ObjectKey,
     ) -> Result<Arc<BucketAccess>, ApiError> {
         let target = RequestTarget::Object(bucket.clone(), key.clone());
-        let caller = RequestCaller::of_background_work(identity, target, self.own_environment());
+        let caller = RequestCaller::of_background_work(
+            identity,
+            target,
+            self.own_environment(),
+            self.config.compatibility,
+        );
         self.fresh_access(&Arc::new(caller), bucket).await
     }
 

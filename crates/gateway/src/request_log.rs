@@ -62,7 +62,7 @@ impl Gateway {
         self.logs = Arc::new(RequestLogs {
             access: AccessLogs::new(
                 config,
-                self.config.dialect,
+                self.config.compatibility.dialect(),
                 self.engine.buckets(),
                 &self.metrics,
             ),

@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use cairn_import::{Job, Phase, SourceTraits};
+use cairn_import::{Job, Phase};
 use cairn_lifecycle::Configuration;
 use cairn_policy::acl::Acl;
 use cairn_policy::authorization::BucketFacts;
@@ -20,6 +20,7 @@ use cairn_types::id::{BucketId, Epoch};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::{BucketSettings, DocumentKind};
 
+use cairn_s3::compatibility::BucketOrigin;
 use cairn_s3::encryption::BucketEncryption;
 use cairn_s3::error::S3Error;
 use cairn_s3::notification;
@@ -67,8 +68,8 @@ pub(crate) struct BucketRules {
     pub(crate) log: Option<Arc<BucketLog>>,
     /// Import whose source still decides about some keys.
     pub(crate) import: Option<Box<Job>>,
-    /// Properties of the server that the bucket was imported from; the default for other buckets.
-    pub(crate) source: SourceTraits,
+    /// Input of `BucketAccess::compatibility`.
+    pub(crate) origin: BucketOrigin,
     policy: Option<Policy>,
 }
 
@@ -104,7 +105,10 @@ impl BucketRules {
         let job = Job::of(&settings)?;
         Ok(Self {
             id: bucket.bucket,
-            source: job.as_ref().map(|job| job.traits).unwrap_or_default(),
+            origin: job
+                .as_ref()
+                .map(|job| job.traits.origin())
+                .unwrap_or_default(),
             ownership: parsed(
                 &settings,
                 DocumentKind::OwnershipControls,

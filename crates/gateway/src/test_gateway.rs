@@ -21,12 +21,12 @@ use cairn_rpc::in_process::in_process;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{CpuPool, Metrics, SharedClock, Tasks};
 use cairn_s3::code::Code;
+use cairn_s3::compatibility::Compatibility;
 use cairn_s3::dialect::Dialect;
 use cairn_testkit::catalog_node::{self, CLUSTER, CatalogNode, NODE};
 use cairn_testkit::storage_node;
 use cairn_types::cluster::{Disk, Location, Profile, StorageNode, Topology};
 use cairn_types::id::{DiskId, Epoch, PoolId};
-use cairn_types::mode::Mode;
 use cairn_types::namespace::RootMutation;
 
 use crate::{ActiveStorageConfig, Gateway, GatewayConfig, Identities, Services, Signatures};
@@ -153,7 +153,6 @@ fn assemble(
     let config = GatewayConfig {
         websites: crate::Websites::default(),
         region: "us-east-1".to_owned(),
-        dialect: Dialect::Aws,
         domains: Vec::new(),
         block_public_access: false,
         root_lists_all_buckets: false,
@@ -167,7 +166,7 @@ fn assemble(
         lifecycle_day: Day::REAL,
         active_storage: ActiveStorageConfig::default(),
         console: Some(crate::ConsoleOrigins::default()),
-        mode: Mode::Cluster,
+        compatibility: Compatibility::default(),
         one_server: None,
     };
     let engine = Engine::new(parts, Config::default());

@@ -132,7 +132,9 @@ impl Gateway {
             return Ok(response.map(ResponseBody::full));
         }
         let (verified, _) = self.authenticate(&parts, &route.query).await?;
-        let caller = RequestCaller::new(&verified, &parts, &route, self.environment(origin))
+        let compatibility = self.config.compatibility.for_client(&parts.headers);
+        let environment = self.environment(origin);
+        let caller = RequestCaller::new(&verified, &parts, &route, environment, compatibility)
             .with_request(request_id, route.operation);
         let authorized = self
             .authorizer

@@ -95,7 +95,7 @@ pub use removal::{Decision, HeldRemoval};
 pub use serving::ReadOfCopy;
 pub use settings::SourceTraits;
 pub use skip::{Skip, Skips};
-pub use source::{INHERITED_HEADER, Server, USER_AGENT};
+pub use source::{INHERITED_HEADER, Server};
 pub use survey::Survey;
 pub use worker::Worker;
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cairn_runtime::Backoff;
+use cairn_s3::compatibility::IMPORT_USER_AGENT;
 use cairn_s3_client::{
     ByteStream, Cause, Client, Endpoint, Error as RequestError, Listing, ListingKind, Marker,
     Object, Page as SourcePage, Rejection, Request, Version,
@@ -21,8 +22,6 @@ use crate::version::{SourceVersion, sort};
 use crate::walk::parallel_keys;
 use crate::{ImportError, Skips};
 
-/// `User-Agent` of all requests to a source.
-pub const USER_AGENT: &str = "cairn-import";
 /// Header with which Cairn marks a setting that a bucket has only from its cluster. An import leaves it out.
 pub const INHERITED_HEADER: &str = "x-cairn-inherited";
 const ATTEMPTS_MAX: usize = 5;
@@ -52,7 +51,7 @@ pub(crate) struct Source {
 
 impl Server {
     pub(crate) fn client(&self) -> Client {
-        self.endpoint.clone().client_named(USER_AGENT)
+        self.endpoint.clone().client_named(IMPORT_USER_AGENT)
     }
 
     pub(crate) fn source(&self, name: &str) -> Source {

@@ -31,6 +31,7 @@ use cairn_import::{Importer, Worker};
 use cairn_replication::{Dependencies, Replication};
 use cairn_request_log::AuditLog;
 use cairn_runtime::Tasks;
+use cairn_s3::compatibility::Compatibility;
 use cairn_s3::dialect::Dialect;
 use cairn_types::namespace::feed::ConsumerKind;
 
@@ -237,9 +238,8 @@ fn gateway_config(
     one_server: Option<OneServerOptions>,
 ) -> GatewayConfig {
     GatewayConfig {
-        mode: config.mode(),
+        compatibility: Compatibility::new(config.mode(), config.s3.dialect.into()),
         region: config.s3.region.clone(),
-        dialect: config.s3.dialect.into(),
         domains: config.s3.domains.clone(),
         block_public_access: config.s3.block_public_access,
         root_lists_all_buckets: config.s3.root_lists_all_buckets,

@@ -1,5 +1,7 @@
 //! Differences between S3 servers: one function per decision where AWS and Ceph behave differently.
 //!
+//! A function that is private to the crate is only one input of a decision in `compatibility`.
+//!
 //! Source: AWS, "Amazon S3 API Reference", and responses recorded from S3 and from Ceph's gateway.
 
 use cairn_policy::Convention;
@@ -37,6 +39,9 @@ pub enum HeaderEncoding {
 pub enum BucketRecreation {
     /// The request succeeds and the bucket stays as it is.
     Succeeds,
+    /// The request succeeds if its ACL is the same as the bucket's. Otherwise it fails with
+    /// `BucketAlreadyExists`, as if another account owned the bucket.
+    NeedsSameAcl,
     /// The request fails with this error.
     Fails(Code),
 }
@@ -71,14 +76,12 @@ impl Dialect {
     /// Returns the outcome of `CreateBucket` for a bucket that the caller already owns.
     ///
     /// - AWS: an error, except in `us-east-1`.
-    /// - Ceph: success if the ACL in the request is the same as the bucket's. Otherwise
-    ///   `BucketAlreadyExists`, as if another account owned the bucket.
-    pub fn recreate_owned_bucket(self, region: &str, has_same_acl: bool) -> BucketRecreation {
+    /// - Ceph: success if the ACL in the request is the same as the bucket's.
+    pub(crate) fn recreate_owned_bucket(self, region: &str) -> BucketRecreation {
         match self {
             Self::Aws if region == "us-east-1" => BucketRecreation::Succeeds,
             Self::Aws => BucketRecreation::Fails(Code::BucketAlreadyOwnedByYou),
-            Self::Ceph if has_same_acl => BucketRecreation::Succeeds,
-            Self::Ceph => BucketRecreation::Fails(Code::BucketAlreadyExists),
+            Self::Ceph => BucketRecreation::NeedsSameAcl,
         }
     }
 
@@ -99,7 +102,7 @@ impl Dialect {
 
     /// Whether an empty checksum or ownership counts as absent (Ceph). On AWS it is an error. Ceph's own response
     /// has not been recorded.
-    pub const fn accepts_empty_checksum_and_ownership(self) -> bool {
+    pub(crate) const fn accepts_empty_checksum_and_ownership(self) -> bool {
         matches!(self, Self::Ceph)
     }
 
@@ -173,7 +176,7 @@ impl Dialect {
     }
 
     /// Whether SSE-C keys are rejected on a connection without TLS (AWS).
-    pub const fn requires_tls_for_customer_keys(self) -> bool {
+    pub(crate) const fn requires_tls_for_customer_keys(self) -> bool {
         matches!(self, Self::Aws)
     }
 
@@ -276,7 +279,7 @@ impl Dialect {
     }
 
     /// Whether `response-*` parameters are limited to the characters of ISO 8859-1 (AWS).
-    pub const fn restricts_response_overrides(self) -> bool {
+    pub(crate) const fn restricts_response_overrides(self) -> bool {
         matches!(self, Self::Aws)
     }
 
@@ -362,7 +365,7 @@ impl Dialect {
     }
 
     /// Returns the status of a successful `PutBucketTagging`.
-    pub const fn bucket_tagging_status(self) -> StatusCode {
+    pub(crate) const fn bucket_tagging_status(self) -> StatusCode {
         match self {
             Self::Aws => StatusCode::NO_CONTENT,
             Self::Ceph => StatusCode::OK,
@@ -398,7 +401,7 @@ impl Dialect {
 
     /// Whether a policy or an ACL can allow `CreateMultipartUpload` without a signature (Ceph). AWS returns
     /// `AccessDenied`.
-    pub const fn allows_anonymous_multipart_uploads(self) -> bool {
+    pub(crate) const fn allows_anonymous_multipart_uploads(self) -> bool {
         matches!(self, Self::Ceph)
     }
 
@@ -461,29 +464,8 @@ mod tests {
     }
 
     #[test]
-    fn creating_an_owned_bucket_again_succeeds_or_fails_per_dialect() {
-        let again =
-            |dialect: Dialect, region: &str, same| dialect.recreate_owned_bucket(region, same);
-        for same in [true, false] {
-            assert_eq!(
-                again(Dialect::Aws, "us-east-1", same),
-                BucketRecreation::Succeeds
-            );
-            assert_eq!(
-                again(Dialect::Aws, "eu-west-1", same),
-                BucketRecreation::Fails(Code::BucketAlreadyOwnedByYou)
-            );
-        }
-        assert_eq!(again(Dialect::Ceph, "x", true), BucketRecreation::Succeeds);
-        assert_eq!(
-            again(Dialect::Ceph, "us-east-1", false),
-            BucketRecreation::Fails(Code::BucketAlreadyExists)
-        );
-    }
-
-    #[test]
     fn error_codes_have_the_status_that_clients_of_each_dialect_expect() {
-        let rows: [(Decision, u16, u16); 8] = [
+        let rows: [(Decision, u16, u16); 7] = [
             (Dialect::part_out_of_range, 416, 400),
             (Dialect::presigned_expiry_out_of_range, 400, 403),
             (Dialect::wrong_customer_key, 403, 400),
@@ -491,14 +473,6 @@ mod tests {
             (Dialect::retention_below_one, 400, 400),
             (Dialect::bad_checksum_value, 400, 400),
             (Dialect::copy_range_beyond_end, 400, 416),
-            (
-                |dialect| match dialect.recreate_owned_bucket("x", false) {
-                    BucketRecreation::Fails(code) => code,
-                    BucketRecreation::Succeeds => Code::NotModified,
-                },
-                409,
-                409,
-            ),
         ];
         for (decision, aws, ceph) in rows {
             assert_ne!(decision(Dialect::Aws), decision(Dialect::Ceph));

@@ -33,6 +33,8 @@
 //! - `error` builds error responses.
 //! - `code` defines the name, HTTP status and default message of each error code.
 //! - `dialect` has one function for each decision in which AWS and Ceph differ.
+//! - `compatibility` has the decisions that also depend on the mode, the bucket's origin or the
+//!   client.
 //!
 //! Formats:
 //!
@@ -58,6 +60,7 @@ pub mod body;
 pub mod change_feed;
 pub mod checksum;
 pub mod code;
+pub mod compatibility;
 pub mod cors;
 pub mod date;
 pub mod dialect;

@@ -94,8 +94,8 @@ impl Rule {
 
     /// Whether a key passes the filters. In MinIO's rules, `*` stands for any text.
     fn has_key(&self, key: &str) -> bool {
-        let is_minio = self.destination.format == EventFormat::Minio;
-        let is_wildcard = |letter| is_minio && letter == '*';
+        let has_wildcards = self.destination.format == EventFormat::Minio;
+        let is_wildcard = |letter| has_wildcards && letter == '*';
         let has_prefix = |prefix: &str| {
             let mut pieces = prefix.split(is_wildcard);
             let rest = key.strip_prefix(pieces.next()?)?;

@@ -59,7 +59,7 @@ impl Gateway {
         let (verified, signer) = caller.map_err(ActiveStorageError::unauthenticated)?;
         unsupported::refuse(parts, &Query::default())?;
 
-        let dialect = self.config.dialect;
+        let dialect = self.config.compatibility.dialect();
         let declaration =
             BodyDeclaration::parse(Operation::GetObject, &parts.headers, &verified, dialect)?;
         let mut body = VerifiedBody::new(document_body::frames(body), declaration, &verified, None);

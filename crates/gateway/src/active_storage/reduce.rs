@@ -34,7 +34,9 @@ impl Gateway {
         origin: Origin,
     ) -> Result<Arc<BucketAccess>, ApiError> {
         let route = &url.route;
-        let caller = RequestCaller::new(&verified, parts, route, self.environment(origin))
+        let compatibility = self.config.compatibility.for_client(&parts.headers);
+        let environment = self.environment(origin);
+        let caller = RequestCaller::new(&verified, parts, route, environment, compatibility)
             .with_signer(signer);
         let authorized = self
             .authorizer

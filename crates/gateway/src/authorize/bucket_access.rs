@@ -21,6 +21,7 @@ use cairn_policy::context::Context;
 use cairn_policy::{Action, CanonicalId};
 use cairn_runtime::Mutex;
 use cairn_s3::code::Code;
+use cairn_s3::compatibility::Compatibility;
 use cairn_s3::input::{UploadInput, bypasses_governance};
 use cairn_s3::operations::Operation;
 use cairn_s3::route::Route;
@@ -178,6 +179,12 @@ impl BucketAccess {
     /// Returns the bucket rules that this request currently uses for permission checks.
     pub(crate) fn rules(&self) -> Arc<BucketRules> {
         Arc::clone(&self.state.lock().rules)
+    }
+
+    /// Returns the decisions for this request and this bucket, by the rules now in use.
+    pub(crate) fn compatibility(&self) -> Compatibility {
+        let origin = self.state.lock().rules.origin;
+        self.caller.compatibility.for_bucket(origin)
     }
 
     /// Returns an engine with a settings guard, and the bucket's entry to pass to that engine's methods. The

@@ -20,6 +20,7 @@ use cairn_runtime::slots::Claimant;
 use cairn_runtime::{Mutex, timer_now};
 use cairn_s3::auth::Verified;
 use cairn_s3::body::PayloadForm;
+use cairn_s3::compatibility::Compatibility;
 use cairn_s3::operations::Operation;
 use cairn_s3::route::{RequestTarget, Route};
 use cairn_types::namespace::feed::{ChangeKind, Origin};
@@ -50,6 +51,8 @@ pub(crate) struct RequestCaller {
     /// Replaces `identity` and the time of the request in all decisions, once the request has been rechecked.
     renewal: Mutex<Option<Renewal>>,
     region: Arc<str>,
+    /// Decisions for the caller's client. `BucketAccess::compatibility` adds the origin of a bucket.
+    pub(super) compatibility: Compatibility,
     /// Canned ACL in the headers. If it is `bucket-owner-full-control` and the bucket's object ownership is
     /// `BucketOwnerPreferred`, a new object belongs to the bucket owner.
     pub(super) canned_acl: Option<CannedAcl>,
@@ -88,6 +91,7 @@ impl RequestCaller {
         parts: &Parts,
         route: &Route,
         environment: RequestEnvironment<'_>,
+        compatibility: Compatibility,
     ) -> Self {
         let canned_acl = parts.headers.get("x-amz-acl");
         let canned_acl = canned_acl.and_then(|acl| acl.to_str().ok());
@@ -140,6 +144,7 @@ impl RequestCaller {
             budget: StepBudget::default(),
             steps_since_yield: AtomicUsize::new(0),
             region,
+            compatibility,
             canned_acl: canned_acl.and_then(|acl| CannedAcl::parse(acl.trim())),
             accepts_charges: (parts.headers.get("x-amz-request-payer"))
                 .is_some_and(|payer| payer == "requester"),
@@ -153,6 +158,7 @@ impl RequestCaller {
         identity: Arc<Identity>,
         target: RequestTarget,
         environment: RequestEnvironment<'_>,
+        compatibility: Compatibility,
     ) -> Self {
         let mut conditions = context::environment_conditions(&http::HeaderMap::new(), environment);
         context::add_usual_signature(&mut conditions);
@@ -162,6 +168,7 @@ impl RequestCaller {
             authenticated_at: timer_now(),
             renewal: Mutex::default(),
             region: environment.region.into(),
+            compatibility,
             canned_acl: None,
             accepts_charges: false,
             may_change: false,

@@ -50,7 +50,12 @@ impl Gateway {
             ..self.own_environment()
         };
         let target = RequestTarget::Bucket(name.clone());
-        let caller = RequestCaller::of_background_work(Arc::new(identity), target, environment);
+        let caller = RequestCaller::of_background_work(
+            Arc::new(identity),
+            target,
+            environment,
+            self.config.compatibility,
+        );
         let caller = Arc::new(caller);
         match self.fresh_access(&caller, &name).await {
             Ok(access) if access.entry().bucket == stored.bucket => {

@@ -51,10 +51,10 @@ pub(crate) fn is_health_path(path: &str) -> bool {
 /// Checks the server's health if the request is an unsigned, path-style GET or HEAD of a health path. Returns
 /// `None` for all other requests, and if the path addresses an existing bucket.
 pub(super) async fn check(gateway: &Gateway, parts: &Parts) -> Option<Report> {
-    let mode = gateway.config.mode;
+    let compatibility = gateway.config.compatibility;
     let path = PATHS.into_iter().find(|path| *path == parts.uri.path())?;
     let is_health_check = matches!(parts.method, Method::GET | Method::HEAD)
-        && (mode.serves_foreign_health_paths() || first_segment(path) == "minio")
+        && (compatibility.serves_foreign_health_paths() || first_segment(path) == "minio")
         && gateway.addressing.is_path_style(parts)
         && is_unsigned(gateway, parts);
     if !is_health_check {
@@ -64,7 +64,7 @@ pub(super) async fn check(gateway: &Gateway, parts: &Parts) -> Option<Report> {
         Some(server) => (server.is_ready)(),
         None => !gateway.is_draining(),
     };
-    if mode.accepts_reserved_bucket_names()
+    if compatibility.accepts_reserved_bucket_names()
         && let Ok(name) = BucketName::parse(first_segment(path))
     {
         // Boxed, so that this rare query does not enlarge the future of every request.

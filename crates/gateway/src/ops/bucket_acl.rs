@@ -1,6 +1,7 @@
 //! `GetBucketAcl` and `PutBucketAcl`.
 
 use cairn_policy::acl::Acl;
+use cairn_s3::compatibility::Compatibility;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::PutBucketAclInput;
 use cairn_s3::output::{bucket_configured, setting};
@@ -34,7 +35,7 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     let input = PutBucketAclInput::parse(&context.request(), document.await?)?;
     let requested = RequestedAcl::resolve(context.gateway, input.acl).await?;
     let index = bucket_settings::change(context, |rules| {
-        check_change(rules, &requested)?;
+        check_change(rules, &requested, context.compatibility())?;
         let acl = requested.for_bucket(&rules.owner)?;
         let acl = acl.unwrap_or_else(|| Acl::private(&rules.owner));
         rules.check_public_acl(&acl)?;
@@ -44,9 +45,13 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
 }
 
 /// Rejects an ACL if the bucket has disabled them. As on AWS, a wrong owner in the document is reported first.
-pub(super) fn check_change(rules: &BucketRules, requested: &RequestedAcl) -> Result<(), ApiError> {
+pub(super) fn check_change(
+    rules: &BucketRules,
+    requested: &RequestedAcl,
+    compatibility: Compatibility,
+) -> Result<(), ApiError> {
     rules
-        .check_acl_change(requested)
+        .check_acl_change(requested, compatibility)
         .map_err(|error| match requested {
             RequestedAcl::Explicit {
                 owner: Some(owner), ..

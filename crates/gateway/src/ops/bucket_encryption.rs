@@ -21,7 +21,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
     let rules = context.bucket_access()?.rules();
     let mut configuration = rules.encryption.clone();
     if configuration.default.is_none()
-        && gateway.config.dialect.reports_cluster_encryption()
+        && context.dialect().reports_cluster_encryption()
         && gateway.keys.encrypts_by_default().await?
     {
         configuration.default = Some(EncryptionMode::S3);

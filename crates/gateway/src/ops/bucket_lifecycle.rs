@@ -34,7 +34,7 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     let minimum_size = context.parts.headers.get(MINIMUM_SIZE_HEADER);
     let minimum_size =
         minimum_size.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
-    let dialect = context.gateway.config.dialect;
+    let dialect = context.dialect();
     let random = cairn_runtime::random::u128();
     let parse =
         move |document: &[u8]| parse_lifecycle(document, minimum_size.as_deref(), dialect, random);

@@ -23,7 +23,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
     let current = bucket_settings::read(context).await?;
     let log = context.bucket_access()?.rules().log.clone();
     let logging = log.as_ref().map(|log| &log.rules.logging);
-    let mut response = setting(write_logging(logging, context.gateway.config.dialect));
+    let mut response = setting(write_logging(logging, context.dialect()));
     if let Some(log) = log {
         let date = HeaderValue::try_from(format_http_date(log.rules.modified));
         response
@@ -37,7 +37,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let logging = context.read_document(body, parse_logging).await?;
     let access = context.bucket_access()?;
-    let dialect = context.gateway.config.dialect;
+    let dialect = context.dialect();
     let source = access.fresh_rules().await?;
     let is_owner = access.caller().writer(&source) == Some(&source.owner)
         || access.caller().acts_for_cluster_root();
@@ -98,7 +98,7 @@ pub(super) async fn post(context: OperationContext<'_>) -> OperationResult {
         }
         None => Ok(None),
     };
-    let key = closed.map_err(|error| rejection(&error, gateway.config.dialect))?;
+    let key = closed.map_err(|error| rejection(&error, gateway.config.compatibility.dialect()))?;
     Ok(setting(write_flushed("PostBucketLoggingOutput", key.as_deref())).map(ResponseBody::full))
 }
 
@@ -119,7 +119,7 @@ async fn checked_rules(
     context.require_feeds().await?;
     check_prefix(source, &logging.prefix)?;
     let gateway = context.gateway;
-    let dialect = gateway.config.dialect;
+    let dialect = gateway.config.compatibility.dialect();
     let now = gateway.clock.now();
     let is_rgw = dialect.checks_logging_as_rgw();
     let rejected = |error| rejection(&error, dialect);

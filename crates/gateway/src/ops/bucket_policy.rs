@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cairn_identity::Directory;
-use cairn_minio::dialect::{is_bucket_policy, is_failed_withdrawal, is_mc, policy_for_mc};
+use cairn_minio::dialect::{is_bucket_policy, is_failed_withdrawal, policy_for_mc};
 use cairn_policy::policy::{Attachment, NamedPrincipal, Policy, PolicyError};
 use cairn_policy::{AccountNumber, Arn, CanonicalId};
 use cairn_runtime::text;
@@ -14,7 +14,6 @@ use cairn_s3::output::{
 };
 use cairn_types::name::BucketName;
 use cairn_types::settings::{BucketPolicy, Document, SettingChange};
-use http::header::USER_AGENT;
 
 use super::bucket_settings;
 use super::{OperationContext, OperationResult, with_index};
@@ -29,7 +28,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
     let policy = current.value.settings.policy.as_ref();
     let policy = policy.ok_or(Code::NoSuchBucketPolicy)?;
     let mut text = policy.text.text().clone();
-    if is_mc_on_import(context, &context.bucket_access()?.rules())
+    if context.compatibility().adapts_policy_to_mc()
         && let Some(editable) = policy_for_mc(&String::from_utf8_lossy(&text))
     {
         text = editable.into();
@@ -40,21 +39,21 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 /// Sets the bucket policy. Rejects a public policy if the bucket blocks public policies.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let mut text = context.read_document(body, decode).await?;
-    if context.gateway.config.mode.accepts_minio_bucket_policies() {
+    if context.compatibility().trims_bucket_policies() {
         text = text.trim_start().to_owned();
     }
     let request = context.request();
     let input = PutBucketPolicyInput::parse(&request)?;
     let stored = BucketPolicy {
         is_owner_locked_out: input.confirms_lock_out
-            && request.dialect.allows_policies_to_lock_out_owner(),
+            && request.dialect().allows_policies_to_lock_out_owner(),
         // A text that is too long for a `Document` gets the same error as a policy that exceeds the parser's
         // size limit.
         text: Document::new(Bytes::from(text.clone()))
             .map_err(|_| malformed(&PolicyError::Size))?,
     };
     let policy = parse(context, &input.bucket, &text)?;
-    if !request.dialect.accepts_lax_policies() {
+    if request.compatibility.requires_existing_principals() {
         let rules = context.bucket_access()?.rules();
         let replaced = rules.as_iam_bucket().policy;
         check_principals(&context.gateway.identities, &policy, replaced).await?;
@@ -80,7 +79,7 @@ pub(super) async fn delete(context: OperationContext<'_>) -> OperationResult {
 pub(super) async fn status(context: OperationContext<'_>) -> OperationResult {
     let current = bucket_settings::read(context).await?;
     let rules = context.bucket_access()?.rules();
-    let by_acl = context.request().dialect.derives_policy_status_from_acl();
+    let by_acl = context.dialect().derives_policy_status_from_acl();
     let is_public = match rules.as_iam_bucket().policy {
         Some(policy) => policy.is_public(),
         None if by_acl => false,
@@ -90,22 +89,13 @@ pub(super) async fn status(context: OperationContext<'_>) -> OperationResult {
     Ok(with_index(current.index, response))
 }
 
-/// Whether a request is from `mc`, for a bucket that has come from MinIO.
-fn is_mc_on_import(context: OperationContext<'_>, rules: &BucketRules) -> bool {
-    let agent = context.parts.headers.get(USER_AGENT);
-    rules.source.is_minio
-        && agent
-            .and_then(|agent| agent.to_str().ok())
-            .is_some_and(is_mc)
-}
-
 /// Keeps `mc` from reporting an imported bucket as private while it stays public.
 fn refuse_failed_withdrawal(
     context: OperationContext<'_>,
     rules: &BucketRules,
     sent: &str,
 ) -> Result<(), S3Error> {
-    if is_mc_on_import(context, rules)
+    if context.compatibility().adapts_policy_to_mc()
         && let Some(stored) = &rules.settings.policy
         && is_failed_withdrawal(&String::from_utf8_lossy(stored.text.text()), sent)
     {
@@ -130,11 +120,11 @@ fn parse(
     bucket: &BucketName,
     text: &str,
 ) -> Result<Policy, S3Error> {
-    let mode = context.gateway.config.mode;
     let attachment = Attachment::Bucket {
         name: bucket,
-        is_lax: context.request().dialect.accepts_lax_policies()
-            || (mode.accepts_minio_bucket_policies() && is_bucket_policy(text, bucket)),
+        is_lax: context
+            .compatibility()
+            .accepts_lax_bucket_policy(|| is_bucket_policy(text, bucket)),
     };
     let policy = Policy::parse(text.as_bytes(), attachment).map_err(|error| {
         if let PolicyError::Json { line, .. } = error

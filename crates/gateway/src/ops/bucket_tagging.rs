@@ -44,7 +44,7 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
         })
     });
     let mut response = with_index(index.await?, bucket_tags_stored());
-    *response.status_mut() = context.request().dialect.bucket_tagging_status();
+    *response.status_mut() = context.compatibility().bucket_tagging_status();
     Ok(response)
 }
 

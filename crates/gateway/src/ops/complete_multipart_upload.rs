@@ -211,7 +211,7 @@ async fn check(
 ) -> Result<(), ApiError> {
     let gateway = context.gateway;
     let customer = input.customer_key.as_ref();
-    let dialect = gateway.config.dialect;
+    let dialect = context.dialect();
     input.check_against(upload, dialect)?;
     let needs_key = upload.checksum.is_some() || dialect.requires_customer_key_to_complete();
     if needs_key || customer.is_some() {

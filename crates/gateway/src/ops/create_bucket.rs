@@ -74,10 +74,7 @@ fn authorize(context: OperationContext<'_>, input: &CreateBucketInput) -> Result
         input.acl,
         AclInput::Unspecified | AclInput::Canned(CannedAcl::Private)
     );
-    let checks_ownership = context
-        .request()
-        .dialect
-        .authorizes_ownership_of_new_bucket();
+    let checks_ownership = context.dialect().authorizes_ownership_of_new_bucket();
     let caller = &context.authorized.caller;
     let resource = context.route.target.resource();
     for (is_needed, operation) in [
@@ -103,7 +100,9 @@ fn authorize(context: OperationContext<'_>, input: &CreateBucketInput) -> Result
 /// # Errors
 /// `InvalidBucketName` in drop-in mode, if a health path begins with the name.
 pub(crate) fn check_name(config: &GatewayConfig, name: &BucketName) -> Result<(), S3Error> {
-    if config.mode.accepts_reserved_bucket_names() || !is_reserved_bucket_name(name.as_str()) {
+    if config.compatibility.accepts_reserved_bucket_names()
+        || !is_reserved_bucket_name(name.as_str())
+    {
         return Ok(());
     }
     let code = Code::InvalidBucketName;
@@ -130,7 +129,7 @@ fn other_location(location: &str, region: &str) -> S3Error {
 }
 
 /// Responds to a `CreateBucket` for a bucket that already exists. The result depends on the owner, the
-/// region, the ACL, the tags, the dialect and drop-in mode.
+/// region, the ACL, the tags and the request's `Compatibility`.
 async fn recreate(
     context: OperationContext<'_>,
     name: &BucketName,
@@ -148,23 +147,20 @@ async fn recreate(
     if existing.owner != owner {
         return Err(error(Code::BucketAlreadyExists));
     }
-    let config = &context.gateway.config;
-    if config.mode.rejects_recreated_buckets() {
-        return Err(error(Code::BucketAlreadyOwnedByYou));
+    let region = &context.gateway.config.region;
+    let recreation = context.compatibility().recreate_owned_bucket(region);
+    if let BucketRecreation::Fails(code) = recreation {
+        return Err(error(code));
     }
     // The request's tags are not applied to an existing bucket, so a success response would mislead.
     if initial.tags.is_some() {
         return Err(error(Code::BucketAlreadyOwnedByYou));
     }
     let settings = buckets.settings(&existing).await?.value.settings;
-    let has_same_acl = settings.acl == initial.acl;
-    let decision = config
-        .dialect
-        .recreate_owned_bucket(&config.region, has_same_acl);
-    match decision {
-        BucketRecreation::Succeeds => Ok(bucket_created(name).map(ResponseBody::full)),
-        BucketRecreation::Fails(code) => Err(error(code)),
+    if recreation == BucketRecreation::NeedsSameAcl && settings.acl != initial.acl {
+        return Err(error(Code::BucketAlreadyExists));
     }
+    Ok(bucket_created(name).map(ResponseBody::full))
 }
 
 /// Returns the settings of a new bucket. Rejects an ACL with grants to others if the ownership controls
@@ -176,7 +172,7 @@ async fn initial_settings(
     let owner = &context.signer()?.id;
     let requested = RequestedAcl::resolve(context.gateway, input.acl.clone()).await?;
 
-    let dialect = context.request().dialect;
+    let dialect = context.dialect();
     let ownership = input.ownership.or(dialect.ownership_of_new_bucket());
     let acl = requested
         .effective(ownership.is_none_or(Ownership::has_acls))
@@ -201,7 +197,10 @@ async fn initial_settings(
 /// # Errors
 /// An internal error if a settings document cannot be stored.
 pub(crate) fn default_settings(config: &GatewayConfig) -> Result<InitialSettings, ApiError> {
-    access_settings(config, config.dialect.ownership_of_new_bucket())
+    access_settings(
+        config,
+        config.compatibility.dialect().ownership_of_new_bucket(),
+    )
 }
 
 /// Returns settings that contain only the given object ownership and the configured public access block.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cairn_engine::Engine;
 use cairn_s3::code::Code;
+use cairn_s3::compatibility::Compatibility;
 use cairn_s3::input::{DeleteEntry, DeleteObjectsInput};
 use cairn_s3::output::{DeleteObjectsOutput, DeletedEntry};
 use cairn_s3::xml::delete_objects::{DeleteLine, parse_delete};
@@ -18,7 +19,6 @@ use crate::authorize::context::delete_entry_conditions;
 use crate::authorize::{BucketAccess, PermissionCheck};
 use crate::request_body::RequestBody;
 use crate::request_log::note;
-use crate::rules::BucketRules;
 
 /// Deletes up to 1,000 objects and versions in one commit, and returns the result of each.
 pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
@@ -52,7 +52,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     };
     let output = DeleteObjectsOutput {
         quiet: input.quiet,
-        entries: results(entries, outcomes, &access.rules()),
+        entries: results(entries, outcomes, access.compatibility()),
     };
     note::deleted(&output.entries);
     Ok(with_index(index, output.to_response()))
@@ -124,13 +124,13 @@ fn line(target: &DeleteTarget) -> DeleteLine {
 fn results(
     entries: Vec<DeleteEntry>,
     outcomes: Vec<Deleted>,
-    rules: &BucketRules,
+    compatibility: Compatibility,
 ) -> Vec<DeletedEntry> {
     let mut outcomes = outcomes.into_iter();
     let results = entries.into_iter().map(|entry| match entry {
         DeleteEntry::Target(target) => {
             let outcome = outcomes.next().expect("each target has an outcome");
-            match check_outcome(&target, outcome, rules) {
+            match check_outcome(&target, outcome, compatibility) {
                 Err(error) => failed(line(&target), error.s3_error),
                 Ok(()) => DeletedEntry::Deleted {
                     key: target.key.as_str().to_owned(),

@@ -7,6 +7,7 @@ use cairn_client::Indexed;
 use cairn_crypto::DataKey;
 use cairn_engine::{READ_ATTEMPTS_MAX, ReadError};
 use cairn_s3::encryption::CustomerKeyUse;
+use cairn_s3::error::S3Error;
 use cairn_s3::input::{ReadObjectInput, ReadPlan, ResponseOverrides};
 use cairn_types::object::ObjectVersion;
 use http::{Method, Response};
@@ -21,15 +22,10 @@ use crate::website;
 /// Returns an object, or only its headers for `HeadObject`.
 pub(crate) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = ReadObjectInput::parse(&context.request())?;
-    let mode = context.gateway.config.mode;
-    let is_from_minio = context.bucket_access()?.rules().source.is_minio;
-    // With another type, a stranger could turn any public object into a page of this origin.
-    let keeps_working = is_from_minio && input.overrides.content_type.is_none();
-    if !mode.accepts_anonymous_response_overrides() && !keeps_working {
-        input.overrides.check_signed(&context.request())?;
-    }
-    if !mode.accepts_any_text_in_response_overrides() && !is_from_minio {
-        ResponseOverrides::check_characters(&context.request())?;
+    if check_overrides(context, &input).is_err() {
+        // Outdated rules must not cause a rejection.
+        Box::pin(context.bucket_access()?.fresh_rules()).await?;
+        check_overrides(context, &input)?;
     }
     for _ in 0..READ_ATTEMPTS_MAX {
         match Box::pin(read(context, &input)).await {
@@ -39,6 +35,13 @@ pub(crate) async fn serve(context: OperationContext<'_>) -> OperationResult {
         }
     }
     Err(ReadError::Superseded.into())
+}
+
+/// Rejects the parameters such as `response-content-type` that the caller may not send to this bucket.
+fn check_overrides(context: OperationContext<'_>, input: &ReadObjectInput) -> Result<(), S3Error> {
+    let request = context.request();
+    input.overrides.check_signed(&request)?;
+    ResponseOverrides::check_characters(&request)
 }
 
 /// Reason why one attempt to read has failed.
@@ -62,6 +65,8 @@ async fn read(
     let access = context.bucket_access()?;
     let with_content = context.parts.method != Method::HEAD;
     let mut object = look_up(context, input, with_content).await?;
+    // The look-up has replaced outdated rules, and with them perhaps the bucket's origin.
+    check_overrides(context, input)?;
     note::object_len(object.value.len);
     if let Some(redirect) = website::redirect_of_object(context, &object.value).await? {
         return Ok(redirect);

@@ -24,7 +24,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = ListBucketsInput::parse(&context.request())?;
     let mut output = ListBucketsOutput {
         input: &input,
-        dialect: config.dialect,
+        dialect: context.dialect(),
         owner: Owner::anonymous(),
         entries: &[],
         truncated: false,
@@ -99,7 +99,7 @@ async fn lists_usable(context: OperationContext<'_>) -> Result<bool, ApiError> {
     Ok(match gateway.config.lists_usable_buckets {
         _ if is_local(context.parts) => true,
         Some(is_on) => is_on,
-        None if gateway.config.mode.lists_usable_buckets_by_default() => true,
+        None if context.compatibility().lists_usable_buckets_by_default() => true,
         None => cairn_minio::mapping::is_imported(&*gateway.identities.service.current().await?),
     })
 }

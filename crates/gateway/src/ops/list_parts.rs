@@ -47,7 +47,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let output = ListPartsOutput {
         input: &input,
         info,
-        dialect: context.gateway.config.dialect,
+        dialect: context.dialect(),
         initiator: context.owner(info.initiator.as_ref())?,
         owner: context.owner(info.settings.owner.as_ref())?,
         parts: &page.value.parts,

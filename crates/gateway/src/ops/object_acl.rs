@@ -51,7 +51,7 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     access.adopt(&[key]).await?;
     let set = |engine: Engine, bucket: Arc<BucketEntry>| async move {
         let rules = access.rules();
-        bucket_acl::check_change(&rules, requested)?;
+        bucket_acl::check_change(&rules, requested, context.compatibility())?;
         let acl = requested.for_object(owner_of(object, &rules), &rules.owner)?;
         if let Some(acl) = &acl {
             rules.check_public_acl(acl)?;

@@ -41,7 +41,7 @@ pub(crate) async fn open(
     let boundary = boundary(content_type.unwrap_or_default())?;
     let read = read_form(body, &boundary).await;
     let (fields, file) = read.map_err(UploadBodyError::from)?;
-    let upload = PostUpload::parse(&fields, gateway.config.dialect)?;
+    let upload = PostUpload::parse(&fields, gateway.config.compatibility.dialect())?;
     let bucket = route.target.bucket().ok_or(Code::InvalidBucketName)?;
     let authenticated = gateway.authenticate_form(&fields).await?;
     let range = match fields.get("policy") {

@@ -32,7 +32,13 @@ async fn exactly_unimplemented_operations_return_not_implemented() {
         now: clock.now(),
     };
     let authorized = AuthorizedRequest {
-        caller: Arc::new(RequestCaller::new(&verified, &parts, &route, environment)),
+        caller: Arc::new(RequestCaller::new(
+            &verified,
+            &parts,
+            &route,
+            environment,
+            gateway.config.compatibility,
+        )),
         bucket: None,
     };
     for row in Operation::rows() {

@@ -157,7 +157,13 @@ impl<'a> LogTarget<'a> {
             };
             decide(&request).is_allowed()
         };
-        if !self.gateway.config.dialect.checks_logging_as_rgw() {
+        if !self
+            .gateway
+            .config
+            .compatibility
+            .dialect()
+            .checks_logging_as_rgw()
+        {
             return ObjectKey::parse(key)
                 .is_ok_and(|key| is_allowed(Resource::Object(name, &key), bucket, ""));
         }

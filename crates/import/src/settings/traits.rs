@@ -1,5 +1,6 @@
 //! Habits of a source on which its clients may rely, and the notes about what becomes of them.
 
+use cairn_s3::compatibility::BucketOrigin;
 use serde::{Deserialize, Serialize};
 
 use super::read::{Reading, Setting, SourceSettings};
@@ -22,6 +23,15 @@ impl SourceTraits {
         Self {
             is_minio: source.is_minio,
             accepts_acls: !matches!(ownership, Some(Reading::Present(_, root)) if root.find("ObjectOwnership").is_some()),
+        }
+    }
+
+    /// Returns the origin of a bucket that has come from this server.
+    #[must_use]
+    pub const fn origin(self) -> BucketOrigin {
+        BucketOrigin::Imported {
+            is_minio: self.is_minio,
+            accepts_acls: self.accepts_acls,
         }
     }
 

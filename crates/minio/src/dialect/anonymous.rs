@@ -9,12 +9,6 @@ use super::actions::is_added;
 use super::bucket::PRINCIPAL_TYPE;
 use super::source::{self, Changes, Statement};
 
-/// Whether a `User-Agent` is that of MinIO's client, under one of its two names.
-#[must_use]
-pub fn is_mc(agent: &str) -> bool {
-    agent.contains(" mc/") || agent.contains(" mcli/")
-}
-
 /// Returns a translated policy with its plain public grants as MinIO had them; `None` if that changes nothing.
 ///
 /// Such a grant also applies to signed requests. That allows nothing new, unless a denial applies only to unsigned

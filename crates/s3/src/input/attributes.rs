@@ -95,7 +95,7 @@ impl ObjectAttributesInput {
             attributes,
             after: u16::try_from(after).unwrap_or(u16::MAX),
             limit: limit.min(PAGE_LIMIT),
-            dialect: request.dialect,
+            dialect: request.dialect(),
             customer_key: CustomerKey::parse(request.headers())?,
         })
     }

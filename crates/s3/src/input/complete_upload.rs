@@ -39,10 +39,10 @@ impl CompleteUploadInput {
     /// `InvalidPartOrder`, `InvalidRequest` for a malformed length, `Dialect::bad_checksum_value` for a
     /// malformed checksum, `NotImplemented` for an unsupported condition.
     pub fn parse(request: &Request<'_>, parts: Vec<CompletedPart>) -> Result<Self, S3Error> {
-        if parts.is_empty() && request.dialect.treats_missing_part_list_as_malformed() {
+        if parts.is_empty() && request.dialect().treats_missing_part_list_as_malformed() {
             return Err(Code::MalformedXML.into());
         }
-        let parts = in_order(parts, request.dialect)?;
+        let parts = in_order(parts, request.dialect())?;
         let declared_len = match request.header("x-amz-mp-object-size")? {
             None => None,
             Some(text) => Some(text.parse().map_err(|_| {
@@ -153,7 +153,7 @@ fn object_checksum(request: &Request<'_>, part_count: usize) -> Result<Option<Ch
         let value = checksum::decode(algorithm, value).filter(|_| counts);
         let value = value.ok_or_else(|| {
             S3Error::with_message(
-                request.dialect.bad_checksum_value(),
+                request.dialect().bad_checksum_value(),
                 format!("Value for {name} header is invalid."),
             )
         })?;

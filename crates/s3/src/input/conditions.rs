@@ -187,7 +187,7 @@ pub(super) fn write_condition(request: &Request<'_>) -> Result<WriteCondition, S
             return Err(S3Error::unsupported_header(name));
         }
     }
-    let supports_all = request.dialect.evaluates_every_write_condition();
+    let supports_all = request.dialect().evaluates_every_write_condition();
     match (
         etag_list(headers, "if-match")?,
         etag_list(headers, "if-none-match")?,
@@ -245,7 +245,7 @@ pub(super) fn delete_condition(request: &Request<'_>) -> Result<DeleteCondition,
         }
     }
     let supports_all = request
-        .dialect
+        .dialect()
         .evaluates_delete_conditions_on_size_and_time();
     for name in [TIME, LEN] {
         if !supports_all && headers.contains_key(name) {
@@ -277,7 +277,7 @@ pub(super) fn delete_condition(request: &Request<'_>) -> Result<DeleteCondition,
         })
     });
     Ok(DeleteCondition {
-        must_exist: etag.is_some() && request.dialect.conditional_delete_requires_object(),
+        must_exist: etag.is_some() && request.dialect().conditional_delete_requires_object(),
         etag,
         last_modified: last_modified.transpose()?,
         len: len.transpose()?,

@@ -199,7 +199,7 @@ impl CopyObjectInput {
             tagging: TaggingDirective::parse(request)?,
             condition: write_condition(request)?,
             checksum: checksum.transpose()?,
-            encryption: RequestedEncryption::parse(request.headers(), request.dialect)?,
+            encryption: RequestedEncryption::parse(request.headers(), request.dialect())?,
             is_unchanged: is_same && !changes,
         })
     }
@@ -233,7 +233,7 @@ impl UploadPartCopyInput {
             source: CopySource::parse(request)?,
             customer_key: part_customer_key(request)?,
             range: range
-                .map(|text| CopyRange::parse(&text, request.dialect))
+                .map(|text| CopyRange::parse(&text, request.dialect()))
                 .transpose()?,
         })
     }

@@ -53,9 +53,9 @@ impl DeleteObjectsInput {
     pub fn parse(request: &Request<'_>, mut document: DeleteDocument) -> Result<Self, S3Error> {
         let bypass_governance = bypasses_governance(request.headers());
         let supports_all = request
-            .dialect
+            .dialect()
             .evaluates_delete_conditions_on_size_and_time();
-        let requires_object = request.dialect.conditional_delete_requires_object();
+        let requires_object = request.dialect().conditional_delete_requires_object();
         for line in &mut document.objects {
             let condition = &mut line.condition;
             condition.must_exist = requires_object && condition.etag.is_some();

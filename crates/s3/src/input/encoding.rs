@@ -25,9 +25,9 @@ impl KeyEncoding {
     pub(super) fn parse(request: &Request<'_>) -> Result<Self, S3Error> {
         match request.query().get("encoding-type") {
             None => Ok(Self::Plain),
-            Some("") if request.dialect.accepts_empty_encoding_type() => Ok(Self::Plain),
+            Some("") if request.dialect().accepts_empty_encoding_type() => Ok(Self::Plain),
             Some(kind) if kind.eq_ignore_ascii_case("url") => Ok(Self::Url {
-                space: request.dialect.space_in_encoded_keys(),
+                space: request.dialect().space_in_encoded_keys(),
             }),
             Some(other) => Err(S3Error::invalid_argument(
                 "encoding-type",

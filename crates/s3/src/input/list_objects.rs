@@ -90,7 +90,7 @@ impl ListObjectsInput {
         }
         check_order(request)?;
         let encoding = KeyEncoding::parse(request)?;
-        let prefix_encoding = if request.dialect.encodes_prefix_in_list_v1() {
+        let prefix_encoding = if request.dialect().encodes_prefix_in_list_v1() {
             encoding
         } else {
             KeyEncoding::Plain
@@ -118,7 +118,7 @@ impl ListObjectsV2Input {
         let bucket = request.bucket()?;
         let token = query.get("continuation-token").map(str::to_owned);
         let start_after = name_part(query, "start-after")?;
-        let dialect = request.dialect;
+        let dialect = request.dialect();
         let after = match &token {
             Some(token) if token.is_empty() && dialect.accepts_empty_token() => start_after.clone(),
             Some(token) => list_token::decode(Some(&bucket), token)?,
@@ -191,7 +191,7 @@ pub fn lists_restore_status(request: &Request<'_>) -> Result<bool, S3Error> {
 fn check_order(request: &Request<'_>) -> Result<(), S3Error> {
     const NAME: &str = "allow-unordered";
     let query = request.query();
-    let is_unordered = request.dialect.serves_rgw_extensions() && query.get(NAME) == Some("true");
+    let is_unordered = request.dialect().serves_rgw_extensions() && query.get(NAME) == Some("true");
     if is_unordered && query.get_nonempty("delimiter").is_some() {
         return Err(S3Error::invalid_argument(
             NAME,

@@ -56,7 +56,7 @@ impl PutObjectLockInput {
         request: &Request<'_>,
         default: Option<DefaultRetentionLine>,
     ) -> Result<Self, S3Error> {
-        let default = default.map(|line| default_retention(line, request.dialect));
+        let default = default.map(|line| default_retention(line, request.dialect()));
         Ok(Self {
             bucket: request.bucket()?,
             lock: BucketLock {

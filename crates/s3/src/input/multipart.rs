@@ -98,7 +98,7 @@ impl CreateUploadInput {
                 ..NewUpload::default()
             },
             settings: ObjectSettingsInput::parse(request)?,
-            encryption: RequestedEncryption::parse(request.headers(), request.dialect)?,
+            encryption: RequestedEncryption::parse(request.headers(), request.dialect())?,
         })
     }
 }
@@ -139,7 +139,7 @@ impl UploadPartInput {
             target: UploadInput::parse(request)?,
             body: sized_body(request)?,
             customer_key: part_customer_key(request)?,
-            must_declare_checksum: request.dialect.requires_composite_part_checksums()
+            must_declare_checksum: request.dialect().requires_composite_part_checksums()
                 && !is_presigned,
         })
     }
@@ -195,7 +195,7 @@ impl ListPartsInput {
 
 /// Parses the SSE-C key of a part. All other encryption settings come from the upload.
 pub(super) fn part_customer_key(request: &Request<'_>) -> Result<Option<CustomerKey>, S3Error> {
-    if !request.dialect.ignores_encryption_of_parts() {
+    if !request.dialect().ignores_encryption_of_parts() {
         refuse_algorithm(request.headers())?;
     }
     CustomerKey::parse(request.headers())

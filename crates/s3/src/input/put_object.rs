@@ -66,7 +66,8 @@ impl PutObjectInput {
     /// # Errors
     /// The same as for `parse`, except those about the length of the body.
     pub fn of_form(request: &Request<'_>) -> Result<Self, S3Error> {
-        let body = BodyDeclaration::of_form(request.headers(), request.verified, request.dialect)?;
+        let body =
+            BodyDeclaration::of_form(request.headers(), request.verified, request.dialect())?;
         Self::with_body(request, body)
     }
 
@@ -80,7 +81,7 @@ impl PutObjectInput {
             headers: object_headers(request.headers())?,
             settings: ObjectSettingsInput::parse(request)?,
             condition: write_condition(request)?,
-            encryption: RequestedEncryption::parse(request.headers(), request.dialect)?,
+            encryption: RequestedEncryption::parse(request.headers(), request.dialect())?,
         })
     }
 }
@@ -110,7 +111,7 @@ pub(super) fn sized_body(request: &Request<'_>) -> Result<BodyDeclaration, S3Err
         request.route.operation,
         headers,
         request.verified,
-        request.dialect,
+        request.dialect(),
     )?;
     let is_framed = headers.contains_key(header::CONTENT_LENGTH)
         || headers.contains_key(header::TRANSFER_ENCODING);

@@ -108,10 +108,10 @@ impl ReadObjectInput {
             part_number,
             includes_checksum: mode.is_some_and(|mode| mode.eq_ignore_ascii_case("ENABLED")),
             overrides: ResponseOverrides::parse(request)?,
-            metadata_encoding: request.dialect.metadata_encoding(),
-            customer_key: CustomerKey::parse_for_read(request.headers(), request.dialect)?,
+            metadata_encoding: request.dialect().metadata_encoding(),
+            customer_key: CustomerKey::parse_for_read(request.headers(), request.dialect())?,
             if_range: request.header("if-range")?,
-            part_out_of_range: request.dialect.part_out_of_range(),
+            part_out_of_range: request.dialect().part_out_of_range(),
         })
     }
 
@@ -184,7 +184,7 @@ impl ReadPlan {
 }
 
 impl ResponseOverrides {
-    /// Checks that the values have only characters of ISO 8859-1, if the dialect requires that.
+    /// Checks that the values have only characters of ISO 8859-1, unless the request's `Compatibility` accepts others.
     ///
     /// # Errors
     /// `InvalidArgument`.
@@ -194,7 +194,11 @@ impl ResponseOverrides {
             .iter()
             .filter(|(name, _)| name.starts_with("response-"));
         match overrides.find(|(_, text)| text.chars().any(|letter| letter > '\u{ff}')) {
-            Some((name, text)) if request.dialect.restricts_response_overrides() => {
+            Some((name, text))
+                if !request
+                    .compatibility
+                    .accepts_any_text_in_response_overrides() =>
+            {
                 let message = "Header value cannot be represented using ISO-8859-1.";
                 Err(S3Error::with_message(Code::InvalidArgument, message)
                     .detail("ArgumentName", name)
@@ -215,14 +219,20 @@ impl ResponseOverrides {
         })
     }
 
-    /// Checks that a request with overrides has a signature. Otherwise anybody could have a public object served as a
-    /// web page.
+    /// Checks that a request with overrides has a signature, unless its `Compatibility` needs none. Otherwise anybody
+    /// could have a public object served as a web page.
     ///
     /// # Errors
     /// `InvalidRequest`.
     pub fn check_signed(&self, request: &Request<'_>) -> Result<(), S3Error> {
         let is_anonymous = matches!(request.verified.caller(), Caller::Anonymous);
-        if is_anonymous && *self != Self::default() {
+        let compatibility = request.compatibility;
+        let is_accepted = if self.content_type.is_some() {
+            compatibility.accepts_anonymous_content_type_override()
+        } else {
+            compatibility.accepts_anonymous_response_overrides()
+        };
+        if is_anonymous && !is_accepted && *self != Self::default() {
             return Err(S3Error::invalid_request(
                 "Request specific response headers cannot be used for anonymous GET requests.",
             ));

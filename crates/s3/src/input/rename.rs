@@ -123,10 +123,9 @@ fn source_key(
     bucket: &BucketName,
 ) -> Result<(ObjectKey, Vec<ObjectKey>), S3Error> {
     let text = request.header(SOURCE)?.unwrap_or_default();
-    // Mountpoint sends only the key, whose first directory may have the bucket's name. The user agent is not
-    // signed, so it must not change the meaning of a presigned URL.
+    // The user agent is not signed, so it must not change the meaning of a presigned URL.
     let is_key_only = request.headers().contains_key("authorization")
-        && matches!(request.header("user-agent"), Ok(Some(agent)) if agent.contains("mountpoint-s3"));
+        && request.compatibility.takes_rename_source_as_key();
     let whole = uri::decode(&text, Plus::Literal).unwrap_or_else(|_| text.clone());
     let path = whole.strip_prefix('/').unwrap_or(&whole);
     let key = match path.split_once('/') {

@@ -8,6 +8,7 @@ use http::request::Parts;
 use super::versions::named_version;
 use crate::auth::Verified;
 use crate::code::Code;
+use crate::compatibility::Compatibility;
 use crate::dialect::Dialect;
 use crate::error::S3Error;
 use crate::query::Query;
@@ -24,8 +25,8 @@ pub struct Request<'a> {
     pub route: &'a Route,
     /// Result of authentication: the caller, and how the body is signed.
     pub verified: &'a Verified,
-    /// Dialect of the cluster.
-    pub dialect: Dialect,
+    /// Decisions in which S3 servers differ.
+    pub compatibility: Compatibility,
 }
 
 /// Input of operations whose only argument is a bucket, such as `DeleteBucket` and `HeadBucket`.
@@ -48,6 +49,11 @@ impl BucketInput {
 }
 
 impl Request<'_> {
+    /// Returns the dialect of the cluster.
+    pub const fn dialect(&self) -> Dialect {
+        self.compatibility.dialect()
+    }
+
     pub(super) const fn headers(&self) -> &HeaderMap {
         &self.parts.headers
     }

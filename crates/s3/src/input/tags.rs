@@ -61,7 +61,7 @@ impl PutBucketTaggingInput {
     /// `BadRequest` for more than 50 tags, `InvalidTag` for a malformed, reserved or repeated tag.
     pub fn parse(request: &Request<'_>, mut pairs: Vec<(String, String)>) -> Result<Self, S3Error> {
         let bucket = request.bucket()?;
-        if request.dialect.accepts_repeated_tag_keys() && pairs.len() <= Tags::MAX_PER_BUCKET {
+        if request.dialect().accepts_repeated_tag_keys() && pairs.len() <= Tags::MAX_PER_BUCKET {
             for pair in &pairs {
                 tags_of_bucket(vec![pair.clone()])?;
             }
@@ -87,7 +87,7 @@ impl PutObjectTaggingInput {
             bucket,
             key,
             version: request.version()?,
-            tags: tags_of_object(pairs, request.dialect)?,
+            tags: tags_of_object(pairs, request.dialect())?,
         })
     }
 }
@@ -187,5 +187,5 @@ pub(super) fn header_tags(request: &Request<'_>) -> Result<Tags, S3Error> {
         }
         pairs.push((key, value));
     }
-    tags_of_object(pairs, request.dialect)
+    tags_of_object(pairs, request.dialect())
 }

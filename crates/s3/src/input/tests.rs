@@ -2,6 +2,7 @@ use super::*;
 use crate::auth::{Caller, Verified};
 use crate::body::{BodyDeclaration, PayloadForm};
 use crate::code::Code;
+use crate::compatibility::Compatibility;
 use crate::dialect::Dialect;
 use crate::encryption::BucketEncryption;
 use crate::error::S3Error;
@@ -15,6 +16,7 @@ use cairn_policy::{AccessKey, CanonicalId, Identity};
 use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind};
 use cairn_types::etag::ETag;
 use cairn_types::id::{Order, UploadId, VersionId};
+use cairn_types::mode::Mode;
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::{RequestedBytes, WriteCondition};
 use cairn_types::object::{Content, ObjectHeaders, ObjectVersion, PartSpan};
@@ -59,7 +61,7 @@ impl TestRequest {
             parts: &self.parts,
             route: &self.route,
             verified: &self.verified,
-            dialect: self.dialect,
+            compatibility: Compatibility::new(Mode::default(), self.dialect),
         }
     }
 }

@@ -2,6 +2,7 @@ use super::*;
 use crate::auth::{Caller, Verified};
 use crate::body::PayloadForm;
 use crate::code::Code;
+use crate::compatibility::Compatibility;
 use crate::dialect::Dialect;
 use crate::error::S3Error;
 use crate::input::{
@@ -480,7 +481,7 @@ fn read(object: &ObjectVersion, query: &str, headers: &[(&str, &str)]) -> Respon
         parts: &parts,
         route: &Addressing::default().route(&parts).unwrap(),
         verified: &Verified::for_tests(PayloadForm::Unsigned, caller),
-        dialect: Dialect::default(),
+        compatibility: Compatibility::default(),
     };
     let input = ReadObjectInput::parse(&request).unwrap();
     let plan = input.plan(object, object.last_modified).unwrap();

@@ -2,7 +2,7 @@
 //!
 //! Applies to the `src` folders of crates. Tests, and crates that only tests and developers use, are exempt.
 
-use super::source::{self, Path};
+use super::source::{self, Path, Source};
 use super::{Finding, Tree};
 
 /// Names that are forbidden in some folders.
@@ -25,13 +25,20 @@ enum Name {
     Segments(&'static [&'static str]),
     /// Any segment of a longer path: `proto` matches `proto::Row` and `rpc::proto`, but not a variable.
     Module(&'static str),
+    /// A whole string literal, in upper or lower case.
+    Literal(&'static str),
 }
 
 /// Folders in which a rule applies, as path prefixes; `*` matches one component.
 enum Place {
     In(&'static [&'static str]),
     Outside(&'static [&'static str]),
+    /// In the first folders, but outside the second.
+    InExcept(&'static [&'static str], &'static [&'static str]),
 }
+
+/// Crates that parse and serve S3 requests.
+const S3_FRONT: &[&str] = &["crates/gateway/", "crates/s3/"];
 
 const ABSENCES: &[Absence] = &[
     Absence {
@@ -78,6 +85,37 @@ const ABSENCES: &[Absence] = &[
         ],
         place: Place::In(&["crates/gateway/"]),
         reason: "the gateway is stateless: it reaches disks and metadata through the client",
+    },
+    Absence {
+        names: &[
+            Name::Identifier("is_minio"),
+            Name::Identifier("accepts_acls"),
+            Name::Segments(&["BucketOrigin", "Created"]),
+            Name::Segments(&["BucketOrigin", "Imported"]),
+            Name::Segments(&["DocumentKind", "Import"]),
+            Name::Segments(&["mode", "Mode"]),
+        ],
+        place: Place::InExcept(S3_FRONT, &["crates/s3/src/compatibility"]),
+        reason: "handlers do not see the mode or a bucket's origin; add a named decision to s3::compatibility",
+    },
+    Absence {
+        names: &[
+            Name::Identifier("USER_AGENT"),
+            Name::Identifier("user_agent"),
+            Name::Literal("user-agent"),
+        ],
+        place: Place::InExcept(
+            S3_FRONT,
+            &[
+                "crates/s3/src/compatibility",
+                // The condition key `aws:UserAgent`, the logs, and two places that pass the header on to both.
+                "crates/gateway/src/authorize/context.rs",
+                "crates/gateway/src/request_log/facts.rs",
+                "crates/gateway/src/browser.rs",
+                "crates/gateway/src/website.rs",
+            ],
+        ),
+        reason: "handlers do not see the client; add a named decision to s3::compatibility",
     },
     Absence {
         names: &[Name::Module("proto")],
@@ -144,7 +182,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
             .iter()
             .filter(|rule| rule.place.covers(&file.path))
             .collect();
-        for path in source.paths() {
+        for path in names(source) {
             if source.is_test_line(path.line) {
                 continue;
             }
@@ -161,9 +199,30 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     found
 }
 
+/// Returns the paths in the code, and then each string literal without spaces as a path of one segment, with its
+/// quotes.
+fn names(source: &Source) -> Vec<Path<'_>> {
+    let mut names = source.paths();
+    for (text, line) in source.literals().lines().zip(1..) {
+        let literals = text
+            .split_whitespace()
+            .filter(|word| word.len() > 1 && word.starts_with('"') && word.ends_with('"'));
+        names.extend(literals.map(|literal| Path {
+            segments: vec![literal],
+            line,
+        }));
+    }
+    names
+}
+
 impl Name {
     fn is_in(self, path: &Path<'_>) -> bool {
+        let literal = path.segments.first().filter(|first| first.starts_with('"'));
         match self {
+            Self::Literal(text) => {
+                literal.is_some_and(|found| found.trim_matches('"').eq_ignore_ascii_case(text))
+            }
+            _ if literal.is_some() => false,
             Self::Word(word) => path
                 .segments
                 .iter()
@@ -182,6 +241,9 @@ impl Place {
         match self {
             Self::In(places) => places.iter().any(|place| is_under(path, place)),
             Self::Outside(places) => !places.iter().any(|place| is_under(path, place)),
+            Self::InExcept(places, exceptions) => {
+                Self::In(places).covers(path) && Self::Outside(exceptions).covers(path)
+            }
         }
     }
 }
@@ -209,7 +271,6 @@ fn is_under(path: &str, place: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::source::Source;
     use super::*;
 
     fn lines_found(path: &str, text: &str) -> Vec<usize> {
@@ -269,6 +330,21 @@ mod tests {
                 "use cairn_schema::proto::Row;",
                 "proto::Row",
             ],
+        ),
+        (
+            "crates/gateway/src/ops/a.rs",
+            &[
+                "job.traits.is_minio",
+                "origin == BucketOrigin::Created",
+                "documents.contains_key(&DocumentKind::Import)",
+                "use cairn_types::mode::Mode;",
+                "headers.get(header::USER_AGENT)",
+                "headers.get(\"User-Agent\")",
+            ],
+        ),
+        (
+            "crates/s3/src/input/a.rs",
+            &["request.header(\"user-agent\")"],
         ),
         (
             "crates/s3/src/a.rs",
@@ -375,6 +451,12 @@ mod tests {
                 "Instant::now(); tokio::spawn(f); rand::random()",
             ),
             ("crates/config/src/environment.rs", "use std::env;"),
+            (
+                "crates/s3/src/compatibility/client.rs",
+                "is_minio; USER_AGENT",
+            ),
+            ("crates/gateway/src/authorize/context.rs", "\"user-agent\""),
+            ("crates/import/src/worker.rs", "job.traits.is_minio"),
             ("crates/rpc/src/convert.rs", "crate::proto::Put"),
             (
                 "crates/catalog/src/record/bucket.rs",

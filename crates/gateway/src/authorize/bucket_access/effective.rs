@@ -98,7 +98,11 @@ impl BucketAccess {
         let decided = self.decide(check);
         if matches!(decided.0, Decision::Allow(AllowReason::Acl(_)))
             && matches!(check.action.as_str(), "s3:PutObject" | "s3:DeleteObject")
-            && !self.authorizer.dialect.grants_write_on_foreign_objects()
+            && !self
+                .caller
+                .compatibility
+                .dialect()
+                .grants_write_on_foreign_objects()
             && Box::pin(self.concerns_foreign_object(check)).await?
         {
             let private = Acl::private(&self.rules().owner);

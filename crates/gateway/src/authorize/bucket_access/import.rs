@@ -24,7 +24,6 @@ use cairn_types::version::NamedVersion;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use http::HeaderMap;
-use http::header::USER_AGENT;
 
 use super::BucketAccess;
 use super::stored::listing_of;
@@ -66,16 +65,19 @@ impl BucketAccess {
     /// Whether an upload does without the permission for one of its headers, because that header is an ACL which the
     /// bucket ignores. `remove_ignored_acl` must follow.
     pub(super) async fn waives(&self, action: Action) -> Result<bool, ApiError> {
-        let cached = self.rules();
+        let has_acls = || self.rules().ownership.has_acls();
+        let ignores_acls = || self.compatibility().drops_acls_of_uploads() && !has_acls();
         let is_closed = matches!(
             self.caller.canned_acl,
             Some(CannedAcl::Private | CannedAcl::BucketOwnerFullControl)
         );
         // Any other ACL in a bucket without ACLs needs the current rules anyway, to be rejected.
-        let may_ignore = cached.ignores_acls() || !(cached.ownership.has_acls() || is_closed);
-        let waives = action == Operation::PutObjectAcl.row().action
-            && may_ignore
-            && self.fresh_rules().await?.ignores_acls();
+        let may_ignore = ignores_acls() || !(has_acls() || is_closed);
+        if action != Operation::PutObjectAcl.row().action || !may_ignore {
+            return Ok(false);
+        }
+        self.fresh_rules().await?;
+        let waives = ignores_acls();
         self.ignores_acl.fetch_or(waives, Ordering::Relaxed);
         Ok(waives)
     }
@@ -116,15 +118,8 @@ impl BucketAccess {
     }
 
     /// Prepares the operations that are authorized from their heads. The other changes call `adopt` themselves.
-    pub(crate) async fn prepare_for_import(
-        &self,
-        route: &Route,
-        headers: &HeaderMap,
-    ) -> Result<(), ApiError> {
-        // Otherwise reads would go round in a circle once the source's address leads here.
-        if headers
-            .get(USER_AGENT)
-            .is_some_and(|name| name == cairn_import::USER_AGENT)
+    pub(crate) async fn prepare_for_import(&self, route: &Route) -> Result<(), ApiError> {
+        if self.caller.compatibility.refuses_during_import()
             && self.fresh_rules().boxed().await?.import.is_some()
         {
             return Err(refusal(

@@ -158,8 +158,8 @@ impl BucketAccess {
 
     /// Chooses the error to return for a missing object. Returns `missing` if the caller may list the key,
     /// and neither a policy nor the public access block denies `check`. Otherwise returns `AccessDenied`, so
-    /// that the caller does not learn whether the object exists. In drop-in mode, the action itself can take the
-    /// place of the listing.
+    /// that the caller does not learn whether the object exists. Where the request's `Compatibility` allows it,
+    /// the action itself can take the place of the listing.
     async fn missing_object_error(
         &self,
         key: &ObjectKey,
@@ -171,10 +171,10 @@ impl BucketAccess {
         {
             return denied;
         }
-        let mode = self.authorizer.mode;
-        let is_like_minio =
-            mode.reports_missing_objects_without_listing() || self.rules().source.is_minio;
-        let revealing = if is_like_minio && self.allows_plain_object(check.action, key) {
+        let needs_no_listing = self
+            .compatibility()
+            .reports_missing_objects_without_listing();
+        let revealing = if needs_no_listing && self.allows_plain_object(check.action, key) {
             self.plain_object(check.action, key)
         } else {
             listing_of(key)

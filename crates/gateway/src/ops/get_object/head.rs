@@ -31,7 +31,7 @@ pub(super) async fn describe(
     let gateway = context.gateway;
     let access = context.bucket_access()?;
     let version = &object.value;
-    let part_checksum = if describes_parts(version, gateway.config.dialect) {
+    let part_checksum = if describes_parts(version, context.dialect()) {
         part_checksum(access, input, plan, version).await?
     } else {
         None
