@@ -3,11 +3,13 @@
 //! A bucket for which a command fails is named in the result, and does not stop the others.
 
 mod messages;
+mod ordinary;
 mod stored;
 mod transition;
 
 use std::collections::BTreeSet;
 
+use cairn_s3::compatibility::Compatibility;
 use cairn_s3_client::{Client, Request};
 use cairn_types::name::BucketName;
 use futures::future::BoxFuture;
@@ -23,6 +25,7 @@ pub use messages::{
     Action, ChangeRequest, ImportStatus, Imports, Plan, PlanRequest, PlannedBucket, RefusedBucket,
     StartRequest, StatusRequest, SurveyRequest,
 };
+pub use ordinary::{OrdinaryBucket, OrdinaryBuckets, OrdinaryRequest};
 pub(crate) use stored::update;
 use transition::refuse;
 
@@ -37,6 +40,8 @@ pub struct Control {
     pub local: Client,
     /// Canonical id of the root user, which is derived from the id of the cluster.
     pub root_id: String,
+    /// Mode and dialect of this cluster, on which the effect of a bucket's origin depends.
+    pub compatibility: Compatibility,
 }
 
 impl Control {
@@ -333,6 +338,7 @@ impl Control {
                 let first = Job {
                     source: source.clone(),
                     traits: applied.traits,
+                    former_traits: None,
                     phase: Phase::Copying,
                     is_paused: false,
                     throttle: request.throttle,

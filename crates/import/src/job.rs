@@ -12,9 +12,12 @@ use crate::{Decision, ImportError, Pass, Skips, SourceTraits};
 pub struct Job {
     /// Server that has the bucket.
     pub source: StoredSource,
-    /// Properties of that server, as of the start or the switch.
+    /// Properties of that server, as of the start or the switch; the default once the bucket is an ordinary one.
     #[serde(default)]
     pub traits: SourceTraits,
+    /// Value of `traits` before an operator made the bucket an ordinary one, for the way back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_traits: Option<SourceTraits>,
     /// Stage of the move.
     pub phase: Phase,
     /// Whether passes are suspended. Requests of clients are served all the same.
@@ -72,7 +75,7 @@ pub enum Phase {
     Switched,
     /// The last comparison was accepted, and the records of the import are being removed.
     Detaching,
-    /// The bucket is an ordinary one.
+    /// The bucket no longer needs its source.
     Finished,
     /// The import was given up before the switch, and the bucket is being deleted.
     Cancelled,

@@ -26,7 +26,7 @@ use std::fmt;
 use cairn_types::name::BucketName;
 
 use crate::action::Action;
-use crate::context::KeySource;
+use crate::context::{Context, KeySource};
 use crate::requester::{PrincipalMatch, Requester};
 use crate::resource::Resource;
 
@@ -376,6 +376,14 @@ impl Policy {
     /// Source: AWS, "Blocking public access to your Amazon S3 storage", "The meaning of 'public'".
     pub fn is_public(&self) -> bool {
         self.statements.iter().any(public::is_public)
+    }
+
+    /// Whether a statement allows an action to everyone. Resources, conditions and denials are not considered.
+    pub fn may_allow_everyone(&self, action: Action) -> bool {
+        let context = Context::new();
+        self.statements.iter().any(|statement| {
+            public::allows_everyone(statement) && statement.matches_action(action, &context)
+        })
     }
 }
 

@@ -118,6 +118,7 @@ impl GatewayParts<'_> {
             importer,
             local: s3.clone(),
             root_id: root_id.clone(),
+            compatibility: compatibility(config),
         };
         let replication = self.start_consumers(&gateway, notifier, &imports, tasks);
         let outbound = Outbound {
@@ -238,7 +239,7 @@ fn gateway_config(
     one_server: Option<OneServerOptions>,
 ) -> GatewayConfig {
     GatewayConfig {
-        compatibility: Compatibility::new(config.mode(), config.s3.dialect.into()),
+        compatibility: compatibility(config),
         region: config.s3.region.clone(),
         domains: config.s3.domains.clone(),
         block_public_access: config.s3.block_public_access,
@@ -270,4 +271,8 @@ fn gateway_config(
 /// Returns the proxies whose statements about their clients are accepted.
 pub fn trusted_proxies(s3: &S3Section) -> TrustedProxies {
     TrustedProxies::new(s3.proxy_networks(), s3.proxy_protocol)
+}
+
+fn compatibility(config: &Config) -> Compatibility {
+    Compatibility::new(config.mode(), config.s3.dialect.into())
 }

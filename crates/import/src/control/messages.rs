@@ -210,6 +210,9 @@ pub struct ImportStatus {
     /// Whether an operator has refused the removal of copies.
     #[serde(default)]
     pub is_removal_refused: bool,
+    /// Whether the bucket accepts some requests that only MinIO accepts.
+    #[serde(default)]
+    pub behaves_like_minio: bool,
     /// Limits for the passes.
     pub throttle: Throttle,
     /// Start, in milliseconds since 1970.
@@ -292,6 +295,7 @@ impl ImportStatus {
             is_comparing,
             held: progress.held(),
             is_removal_refused: progress.removals.is_refused(),
+            behaves_like_minio: job.traits.is_minio,
             throttle: job.throttle,
             started_ms: job.started_ms,
             switched_ms: job.switched_ms,

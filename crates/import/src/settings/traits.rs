@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use super::read::{Reading, Setting, SourceSettings};
 use super::translation::Translation;
 
-/// Properties of the server that a bucket has come from. They stay with the bucket after the import.
+/// Properties of the server that a bucket has come from. They stay with the bucket after the import, until an
+/// operator makes it an ordinary one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SourceTraits {

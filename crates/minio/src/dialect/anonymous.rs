@@ -57,13 +57,25 @@ pub fn is_failed_withdrawal(stored: &str, sent: &str) -> bool {
     let (Ok(stored), Ok(sent)) = (parse(stored), parse(sent)) else {
         return false;
     };
-    let is_translated = |grant: &Statement| {
-        let equal = grant.conditions.get("StringEquals");
-        equal.is_some_and(|keys| keys.contains_key(PRINCIPAL_TYPE))
-    };
-    let mut grants = sent.iter().filter(|one| !one.is_denial).peekable();
+    let mut grants = sent
+        .iter()
+        .filter(|statement| !statement.is_denial)
+        .peekable();
     grants.peek().is_some()
         && grants.all(is_translated)
-        && sent.iter().all(|one| stored.contains(one))
-        && stored.iter().all(|one| sent.contains(one))
+        && sent.iter().all(|statement| stored.contains(statement))
+        && stored.iter().all(|statement| sent.contains(statement))
+}
+
+/// Whether a policy has a translated grant, which `mc` passes over unless it gets the result of [`policy_for_mc`].
+#[must_use]
+pub fn has_translated_grant(stored: &str) -> bool {
+    let is_grant = |statement: &Statement| !statement.is_denial && is_translated(statement);
+    let statements = source::parse(stored, true, &mut Changes::default());
+    statements.is_ok_and(|statements| statements.iter().any(is_grant))
+}
+
+fn is_translated(statement: &Statement) -> bool {
+    let equal = statement.conditions.get("StringEquals");
+    equal.is_some_and(|keys| keys.contains_key(PRINCIPAL_TYPE))
 }

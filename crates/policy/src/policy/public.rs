@@ -27,14 +27,17 @@ const TRUSTED_KEYS: &[&str] = &[
 /// Whether a statement gives access to the public: it allows everyone, and no condition limits a trusted key
 /// to constant values. Denials in other statements are not considered.
 pub(super) fn is_public(statement: &Statement) -> bool {
+    allows_everyone(statement) && !statement.conditions.iter().any(limits_to_trusted)
+}
+
+/// Whether a statement is a grant for everyone, whatever its conditions are.
+pub(super) fn allows_everyone(statement: &Statement) -> bool {
     let is_for_everyone = match &statement.principals {
         Principals::Only(names) => names.contains(&NamedPrincipal::Everyone),
         Principals::AllExcept(_) => true,
         Principals::AttachedIdentity => false,
     };
-    statement.effect == Effect::Allow
-        && is_for_everyone
-        && !statement.conditions.iter().any(limits_to_trusted)
+    statement.effect == Effect::Allow && is_for_everyone
 }
 
 fn limits_to_trusted(condition: &Condition) -> bool {

@@ -1,5 +1,6 @@
 //! Policy statements.
 
+use crate::action::Action;
 use crate::context::{KeySource, POLICY_ALLOWS_OBJECT, normalize_key};
 use crate::requester::{PrincipalMatch, Requester};
 use crate::resource::ResourceKind;
@@ -331,7 +332,7 @@ impl Statement {
         };
         let matched = self.principals.matches(request.requester, self.effect)?;
         let may_allow = self.effect == Effect::Allow
-            && self.matches_action(request)
+            && self.matches_action(request.action, request.context)
             && (variables.any(is_object_tag) || self.matches_resource(request))
             && self.conditions.iter().all(may_hold);
         may_allow.then_some(matched)
@@ -346,12 +347,13 @@ impl Statement {
             return None;
         }
         let matched = self.principals.matches(request.requester, self.effect)?;
-        (self.matches_action(request) && self.matches_resource(request)).then_some(matched)
+        (self.matches_action(request.action, request.context) && self.matches_resource(request))
+            .then_some(matched)
     }
 
-    fn matches_action(&self, request: &PolicyRequest<'_>) -> bool {
+    pub(super) fn matches_action(&self, action: Action, context: &dyn KeySource) -> bool {
         let fits = |pattern: &Pattern| {
-            pattern.matches(request.action.as_str(), request.context, Case::Ignored) == Some(true)
+            pattern.matches(action.as_str(), context, Case::Ignored) == Some(true)
         };
         match &self.actions {
             Selection::Only(patterns) => patterns.iter().any(fits),
