@@ -3,8 +3,8 @@
 
 use cairn_admin_api::{ChangeError, printable};
 use cairn_import::control::{
-    Action, ChangeRequest, Control, Imports, Plan, PlanRequest, StartRequest, StatusRequest,
-    SurveyRequest,
+    Action, ChangeRequest, Control, Imports, OrdinaryBuckets, OrdinaryRequest, Plan, PlanRequest,
+    StartRequest, StatusRequest, SurveyRequest,
 };
 use cairn_import::{ImportError, Phase, Survey};
 use cairn_minio::import::{self, Outcome, Step};
@@ -36,6 +36,9 @@ pub const STATUS_PATH: &str = "/admin/v1/imports";
 
 /// Path of the endpoint that takes a [`ChangeRequest`] and returns [`Imports`].
 pub const CHANGE_PATH: &str = "/admin/v1/change-import";
+
+/// Path of the endpoint that takes an [`OrdinaryRequest`] and returns [`OrdinaryBuckets`].
+pub const ORDINARY_PATH: &str = "/admin/v1/make-buckets-ordinary";
 
 /// Reason why the imports of a quiet store stand still.
 const QUIET: &str = "this store is quiet, so its imports make no passes: if it is now the real one, run `cairn admin promote`";
@@ -93,6 +96,13 @@ pub(crate) async fn change(admin: &Admin, request: ChangeRequest) -> Result<Impo
     }
     let imports = &admin.outbound()?.imports;
     imports.change(request).await.map_err(change_error)
+}
+
+pub(crate) async fn make_ordinary(
+    admin: &Admin,
+    request: OrdinaryRequest,
+) -> Result<OrdinaryBuckets, ChangeError> {
+    Ok(admin.outbound()?.imports.make_ordinary(request).await)
 }
 
 pub(crate) async fn keys(admin: &Admin) -> Result<Vec<String>, ChangeError> {

@@ -272,6 +272,7 @@ endpoints! {
         StartImport = import::START_PATH => import::start(admin, read(body)?),
         Imports = import::STATUS_PATH => import::status(admin, read(body)?),
         ChangeImport = import::CHANGE_PATH => import::change(admin, read(body)?),
+        MakeBucketsOrdinary = import::ORDINARY_PATH => import::make_ordinary(admin, read(body)?),
         ChangeClusterKey = keys::CHANGE_PATH => keys::change(admin, read(body)?),
         SaveMasterKey = keys::SAVE_MASTER_PATH => keys::save_master(admin, read(body)?),
         ResealStep = reseal::STEP_PATH => reseal::step(admin, read(body)?),
