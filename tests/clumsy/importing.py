@@ -96,10 +96,14 @@ class Importer(SiteOperator):
     def finish(self) -> None:
         if not self.is_switched:
             self.switch()
+        too_early = self.server.admin("import", "make-ordinary", BUCKET, "--force")
+        fault = "a bucket is made an ordinary one while its import runs"
+        expect_refusal(too_early, "still runs", "command", fault, exit_code=2)
         options = ["--accept-problems"] if self.incomparable else []
         self.must(self.server, "import", "finish", "--bytes", *options, TIMEOUT)
         self.is_finished = True
         self.source.kill()
+        self.must(self.server, "import", "make-ordinary", BUCKET)
 
     def fill_as_stranger(self, site: Machine) -> None:
         """Gives a new server the bucket, which is empty or has one object of its own."""

@@ -25,6 +25,7 @@ pub mod lifecycle;
 pub mod metrics;
 pub mod policy;
 pub mod ports;
+pub mod relay;
 pub mod request;
 pub mod rng;
 pub mod scratch;

@@ -13,6 +13,7 @@ mod master_keys;
 mod media;
 mod modes;
 mod mounts;
+mod ordinary_bucket;
 mod sleep;
 mod two_histories;
 mod upkeep;

@@ -1,6 +1,7 @@
 //! `cairn admin import`.
 
 mod buckets;
+mod ordinary;
 mod text;
 
 use std::fmt;
@@ -41,6 +42,15 @@ pub(crate) enum ImportCommand {
     Identities(IdentitiesArguments),
     #[command(flatten)]
     Buckets(buckets::BucketCommand),
+    /// Make an imported bucket behave like one that was created in Cairn.
+    ///
+    /// After its import, a bucket still accepts some requests that only its source accepted, so that clients keep
+    /// working. This command ends that, and prints what changes for them. It changes no object and no policy, and
+    /// --undo takes it back.
+    ///
+    /// Needs a finished import. The exit code is 2 if a bucket is refused, or has an obstacle, such as a policy that
+    /// allows uploads without a signature.
+    MakeOrdinary(ordinary::OrdinaryArguments),
 }
 
 /// Arguments of `cairn admin import identities`.
@@ -67,6 +77,7 @@ pub(super) fn run(cli: &Cli, command: &ImportCommand) -> Result<ExitCode> {
     match command {
         ImportCommand::Identities(arguments) => identities(cli, arguments),
         ImportCommand::Buckets(command) => buckets::run(cli, command),
+        ImportCommand::MakeOrdinary(arguments) => ordinary::run(cli, arguments),
     }
 }
 

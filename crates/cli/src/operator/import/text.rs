@@ -4,7 +4,7 @@ use std::fmt;
 
 use cairn_admin_api::printable;
 use cairn_admin_api::units::{Seconds, Size, Time, counted};
-use cairn_import::control::{ImportStatus, Imports, Plan};
+use cairn_import::control::{ImportStatus, Imports, Plan, RefusedBucket};
 use cairn_import::{Pass, Phase, Problem, Proofs, Skip, Tally};
 
 use crate::text::{Table, Text};
@@ -91,7 +91,8 @@ impl Text for Imports {
             let lines = one.last.iter().flat_map(|pass| kept(one, pass));
             write_lines(f, &format!("{}: kept", one.bucket), lines)?;
         }
-        f.write_str(&refusals(self))
+        f.write_str(&refusals(self))?;
+        write_like_minio(f, self)
     }
 }
 
@@ -139,15 +140,39 @@ pub(super) fn notes(imports: &Imports) -> String {
 
 /// Returns a line for each refused bucket and each warning.
 pub(super) fn refusals(imports: &Imports) -> String {
-    let lines = imports
-        .refused
-        .iter()
-        .map(|one| printable::line(&format!("{}: refused: {}", one.bucket, one.reason)) + "\n");
+    let lines = imports.refused.iter().map(refusal);
     let warnings = imports
         .warnings
         .iter()
         .map(|text| printable::line(&format!("warning: {text}")) + "\n");
     lines.chain(warnings).collect()
+}
+
+/// Returns the line for a refused bucket.
+pub(super) fn refusal(refused: &RefusedBucket) -> String {
+    printable::line(&format!("{}: refused: {}", refused.bucket, refused.reason)) + "\n"
+}
+
+/// Names the buckets that behave like MinIO although their import is finished.
+fn write_like_minio(f: &mut fmt::Formatter<'_>, imports: &Imports) -> fmt::Result {
+    let names: Vec<_> = imports
+        .buckets
+        .iter()
+        .filter(|status| status.phase == Phase::Finished && status.behaves_like_minio)
+        .map(|status| status.bucket.as_str())
+        .collect();
+    if names.is_empty() {
+        return Ok(());
+    }
+    writeln!(
+        f,
+        "\nStill answering some requests like MinIO: {}",
+        names.join(", ")
+    )?;
+    writeln!(
+        f,
+        "To see what would change without that, run `cairn admin import make-ordinary --dry-run BUCKET`."
+    )
 }
 
 /// Describes the current work of an import in one line.
