@@ -12,7 +12,8 @@ from scenario import Run, check_all
 from waiting import wait_until
 
 SLOW_IOPS = 20
-PHASE_SECONDS = 40
+# Requests of each method in a phase, at every scale. With a hundred, the 99th percentile is the one slowest request.
+PHASE_REQUESTS = 2000
 
 
 def read_rate(history: History, keys: list[Key]) -> float:
@@ -73,11 +74,13 @@ def slow_disk(run: Run) -> None:
         name = run.chance.choice(cluster.names("storage"))
         (disk,) = cluster.disks[name]
 
+        def has_enough_requests() -> bool:
+            disk.drop_cache()
+            return min(map(len, load.latencies.values())) >= PHASE_REQUESTS
+
         def measure() -> dict[str, float]:
             load.take_p99()
-            for _ in range(run.scaled(PHASE_SECONDS)):
-                disk.drop_cache()
-                time.sleep(1)
+            wait_until(has_enough_requests, "a phase has enough requests", timeout_seconds=600, interval_seconds=1)
             return load.take_p99()
 
         def is_noticed() -> bool:
