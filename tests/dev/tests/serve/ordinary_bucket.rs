@@ -1,6 +1,6 @@
 //! `cairn admin import make-ordinary` for a bucket from a Cairn that passes for a MinIO.
 
-use cairn_dev_tests::policy::{allow, document};
+use cairn_dev_tests::policy::{document, statement};
 use cairn_dev_tests::relay::disguise;
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::server::{ACCESS_KEY, SECRET_KEY, Server};
@@ -26,7 +26,8 @@ fn object(method: &'static str, key: &str) -> Request {
 
 fn public_policy(actions: &[&str]) -> String {
     let grant = |action: &&str| {
-        allow(action, &format!("arn:aws:s3:::{BUCKET}/*")) + ",'Principal':{'AWS':['*']}"
+        let resource = format!("arn:aws:s3:::{BUCKET}/*");
+        statement("Allow", action, &resource) + ",'Principal':{'AWS':['*']}"
     };
     document(&actions.iter().map(grant).collect::<Vec<_>>())
 }
