@@ -69,7 +69,9 @@ pub use buckets::Buckets;
 pub use decoder::Decoder;
 pub use feeds::{Awaited, Feeds};
 pub use identity_follower::{IdentityFollower, IdentitySnapshot};
-pub use meta::{Changes, Indexed, MetaClient, MutateError, QueryError, RepeatedQueries};
+pub use meta::{
+    AllGroups, Changes, Indexed, MetaClient, MutateError, QueryError, RepeatedQueries, RootGroup,
+};
 pub use objects::Objects;
 pub use peers::Peers;
 pub use quotas::Quotas;

@@ -12,6 +12,7 @@ mod tokens;
 mod typed;
 mod votes;
 mod watch;
+mod watched;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -53,6 +54,7 @@ pub use nodes::{MetaBackup, MetaDisk, MetaNodeStatus, MetaScrubStatus, NodeError
 pub use repeated::RepeatedQueries;
 use repeated::Round;
 use votes::VoteReader;
+pub use watched::{AllGroups, RootGroup};
 
 type NodeStub = Stub<InterceptedService<Channel, CallerIdentity>>;
 

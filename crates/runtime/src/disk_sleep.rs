@@ -1,11 +1,11 @@
-//! Rest of the disks of an idle single server, for the setting `serve.disk_sleep`.
+//! Sleep of the disks of an idle single server, for the setting `serve.disk_sleep`.
 //!
-//! The server's supervisor begins and ends each rest. All other code takes one of two sides:
+//! The server's supervisor begins and ends each sleep. All other code takes one of two sides:
 //!
 //! - Work for a client, and work that is due, calls [`wake`] before its timeouts start, or at least [`record_use`].
-//! - Periodic checks wait in [`until_awake`] or [`when_awake`], and so run together between two rests.
+//! - Periodic jobs declare a [`DiskNeed`](crate::jobs::DiskNeed), and so run together between two sleeps.
 //!
-//! In a process that never begins a rest, no function here waits.
+//! In a process that never begins a sleep, no function here waits.
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,27 +14,27 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-/// Interval at which running periodic work counts as a use. Work that ends sooner does not postpone a rest.
+/// Interval at which running periodic work counts as a use. Work that ends sooner does not postpone a sleep.
 const WORK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A static, because all roles of a server share its disks, and only one server runs in a process.
 static DISKS: Disks = Disks::new();
 
-/// State of the disks. A user sets `is_used` and then reads `is_resting`, and the supervisor does the reverse, so
+/// State of the disks. A user sets `is_used` and then reads `is_asleep`, and the supervisor does the reverse, so
 /// at least one of them notices the other.
 struct Disks {
     is_used: AtomicBool,
-    /// Set from the start of a rest until the disks have spun up again.
-    is_resting: AtomicBool,
+    /// Set from the start of a sleep until the disks have spun up again.
+    is_asleep: AtomicBool,
     changed: Notify,
 }
 
-/// Returns whether the disks rest, or are still spinning up.
-pub fn is_resting() -> bool {
-    DISKS.is_resting()
+/// Returns whether the disks sleep, or are still spinning up.
+pub fn is_asleep() -> bool {
+    DISKS.is_asleep()
 }
 
-/// Postpones the next rest, or requests the end of the current one. Does not block.
+/// Postpones the next sleep, or requests the end of the current one. Does not block.
 pub fn record_use() {
     DISKS.record_use();
 }
@@ -45,13 +45,13 @@ pub async fn wake() {
     until_awake().await;
 }
 
-/// Waits for the end of the current rest, if there is one, without requesting it. Cancel safe.
-pub async fn until_awake() {
-    DISKS.wait_for(|disks| !disks.is_resting()).await;
+/// Waits for the end of the current sleep, if there is one, without requesting it. Cancel safe.
+pub(crate) async fn until_awake() {
+    DISKS.wait_for(|disks| !disks.is_asleep()).await;
 }
 
-/// Runs periodic work after the current rest. No rest begins during work that takes long.
-pub async fn when_awake<T>(work: impl Future<Output = T>) -> T {
+/// Runs periodic work after the current sleep. No sleep begins during work that takes long.
+pub(crate) async fn when_awake<T>(work: impl Future<Output = T>) -> T {
     until_awake().await;
     let mut work = pin!(work);
     loop {
@@ -67,12 +67,12 @@ pub fn take_use() -> bool {
     DISKS.is_used.swap(false, Ordering::SeqCst)
 }
 
-/// Begins or ends a rest. Only for the supervisor.
-pub fn set_resting(is_resting: bool) {
-    DISKS.set_resting(is_resting);
+/// Begins or ends a sleep. Only for the supervisor.
+pub fn set_asleep(is_asleep: bool) {
+    DISKS.set_asleep(is_asleep);
 }
 
-/// Waits during a rest for a use since the last [`take_use`]. Only for the supervisor. Cancel safe.
+/// Waits during a sleep for a use since the last [`take_use`]. Only for the supervisor. Cancel safe.
 pub async fn until_used() {
     DISKS.wait_for(Disks::is_used).await;
 }
@@ -81,7 +81,7 @@ impl Disks {
     const fn new() -> Self {
         Self {
             is_used: AtomicBool::new(false),
-            is_resting: AtomicBool::new(false),
+            is_asleep: AtomicBool::new(false),
             changed: Notify::const_new(),
         }
     }
@@ -90,8 +90,8 @@ impl Disks {
         self.is_used.load(Ordering::SeqCst)
     }
 
-    fn is_resting(&self) -> bool {
-        self.is_resting.load(Ordering::SeqCst)
+    fn is_asleep(&self) -> bool {
+        self.is_asleep.load(Ordering::SeqCst)
     }
 
     fn record_use(&self) {
@@ -99,13 +99,13 @@ impl Disks {
         if !self.is_used() {
             self.is_used.store(true, Ordering::SeqCst);
         }
-        if self.is_resting() {
+        if self.is_asleep() {
             self.changed.notify_waiters();
         }
     }
 
-    fn set_resting(&self, is_resting: bool) {
-        self.is_resting.store(is_resting, Ordering::SeqCst);
+    fn set_asleep(&self, is_asleep: bool) {
+        self.is_asleep.store(is_asleep, Ordering::SeqCst);
         self.changed.notify_waiters();
     }
 
@@ -126,11 +126,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn use_reaches_the_supervisor_and_its_work_waits_until_the_rest_has_ended() {
+    fn use_reaches_the_supervisor_and_its_work_waits_until_the_sleep_has_ended() {
         let disks = Disks::new();
-        disks.set_resting(true);
+        disks.set_asleep(true);
         let mut supervisor = pin!(disks.wait_for(Disks::is_used));
-        let mut work = pin!(disks.wait_for(|disks| !disks.is_resting()));
+        let mut work = pin!(disks.wait_for(|disks| !disks.is_asleep()));
         assert!(supervisor.as_mut().now_or_never().is_none());
         assert!(work.as_mut().now_or_never().is_none());
 
@@ -138,7 +138,7 @@ mod tests {
         assert!(supervisor.now_or_never().is_some());
         assert!(work.as_mut().now_or_never().is_none());
 
-        disks.set_resting(false);
+        disks.set_asleep(false);
         assert!(work.now_or_never().is_some());
     }
 }

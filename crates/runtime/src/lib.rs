@@ -10,6 +10,7 @@
 //!
 //! - `clock` provides clocks as values, so that tests can control time.
 //! - `tasks` runs named background tasks that can be stopped and joined.
+//! - `jobs` runs and lists the periodic work of a process.
 //! - `backoff` computes growing pauses between retries.
 //! - `polling` ends the pauses of a process's periodic checks together, so that it wakes less
 //!   often.
@@ -53,6 +54,7 @@ pub mod disk_sleep;
 mod error_chain;
 pub mod file_system;
 pub mod huge_pages;
+pub mod jobs;
 mod locks;
 pub mod log_filter;
 pub mod low_priority;

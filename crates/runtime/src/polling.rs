@@ -1,6 +1,9 @@
 //! Pauses of the loops that only look for changes. The pauses of a process end on a common beat, so that one
 //! wake-up serves many loops. Tests of whole processes shorten them, to wait less.
 //!
+//! Periodic work is a [`Job`](crate::jobs::Job). [`beat`] and [`pause`] are for heartbeats, and for waits until a
+//! condition holds; `xtask tidy` lists the files that may use them.
+//!
 //! Leases, timeouts and every interval on which another process relies must not be scaled.
 
 use std::num::NonZeroU32;
@@ -35,7 +38,7 @@ pub fn pause(interval: Duration) -> Sleep {
 /// Waits until the next multiple of `interval` on the clock of this process. Loops share their wake-ups if their
 /// intervals are multiples of each other. Cancel safe.
 ///
-/// The wait lasts at most `interval`, and may be much shorter. For a grace or a rate limit, use a plain sleep.
+/// The wait lasts at most `interval`, and may be much shorter. For a grace or a rate limit, use a plain timer.
 pub fn beat(interval: Duration) -> Sleep {
     let now = timer_now();
     let elapsed = now.saturating_duration_since(*FIRST_BEAT.get_or_init(|| now));

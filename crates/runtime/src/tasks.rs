@@ -14,6 +14,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::Instrument;
 
+use crate::jobs::Registry;
+use crate::{Metrics, SharedClock, SystemClock};
+
 /// Set of tasks that are stopped together. Clones share the set.
 #[derive(Clone, Debug)]
 pub struct Tasks {
@@ -22,6 +25,8 @@ pub struct Tasks {
     stop: CancellationToken,
     /// First panic of an essential task, shared with all parents and children of this set.
     failure: Arc<watch::Sender<Option<TaskFailure>>>,
+    /// Periodic jobs of the tasks, shared like `failure`.
+    jobs: Arc<Registry>,
 }
 
 /// An essential task panicked, so the process must end.
@@ -42,6 +47,14 @@ impl Tasks {
         Self::on(Handle::current())
     }
 
+    /// Like `new`, but for the first set of a process, whose periodic jobs use its clock and its metrics.
+    pub fn for_process(clock: SharedClock, metrics: Metrics) -> Self {
+        Self {
+            jobs: Registry::new(clock, Some(metrics)),
+            ..Self::new()
+        }
+    }
+
     /// Creates a set whose tasks run on `runtime`.
     pub fn on(runtime: Handle) -> Self {
         Self {
@@ -49,6 +62,7 @@ impl Tasks {
             tracker: TaskTracker::new(),
             stop: CancellationToken::new(),
             failure: Arc::new(watch::Sender::new(None)),
+            jobs: Registry::new(SystemClock::shared(), None),
         }
     }
 
@@ -62,6 +76,7 @@ impl Tasks {
             tracker: TaskTracker::new(),
             stop: self.stop.child_token(),
             failure: Arc::clone(&self.failure),
+            jobs: Arc::clone(&self.jobs),
         }
     }
 
@@ -113,7 +128,13 @@ impl Tasks {
         F: Future<Output = ()> + Send + 'static,
     {
         let span = tracing::info_span!("task", name);
-        self.tracker.spawn_on(task.instrument(span), &self.runtime);
+        let task = self.with_jobs(task).instrument(span);
+        self.tracker.spawn_on(task, &self.runtime);
+    }
+
+    /// Wraps a future that is not a task of this set, so that it shares the set's list of [`jobs`](crate::jobs).
+    pub fn with_jobs<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
+        Arc::clone(&self.jobs).scope(future)
     }
 
     /// Waits until the set is stopped. Cancel safe.

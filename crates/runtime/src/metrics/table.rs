@@ -108,7 +108,7 @@ pub const TABLE: &[MetricRow] = &[
     ),
     gauge(
         "cairn_cluster_disks_resting",
-        "1 while the disks of a single server rest, so that their state is not checked",
+        "1 while the disks of a single server sleep, so that their state is not checked",
     ),
     gauge(
         "cairn_tls_certificate_expiry_time_seconds",
@@ -583,5 +583,10 @@ pub const TABLE: &[MetricRow] = &[
     counter(
         "cairn_replication_changes_total",
         "Changes sent to destinations of replication, by result",
+    ),
+    counter("cairn_job_runs_total", "Runs of periodic jobs, by name"),
+    counter(
+        "cairn_job_failures_total",
+        "Runs of periodic jobs that ended with an error, by name",
     ),
 ];
