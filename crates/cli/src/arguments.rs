@@ -319,7 +319,7 @@ pub(crate) enum AdminCommand {
     PlacementGroups,
     /// Show the used space, and when the disks will be full.
     Capacity,
-    /// Show recent traffic, warnings and failed requests.
+    /// Show recent traffic, periodic jobs, warnings and failed requests.
     ///
     /// Covers all processes. The traffic is that of the last day.
     Activity,

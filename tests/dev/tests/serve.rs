@@ -8,6 +8,7 @@ mod guards;
 mod hand_over;
 mod hangs;
 mod history;
+mod jobs;
 mod losses;
 mod master_keys;
 mod media;

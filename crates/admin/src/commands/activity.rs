@@ -1,4 +1,5 @@
-//! `cairn admin activity`: the traffic of the last day, and the newest warnings and failed requests.
+//! `cairn admin activity`: the traffic of the last day, the periodic jobs, and the newest warnings and failed
+//! requests.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -6,7 +7,8 @@ use std::ops::RangeBounds;
 
 use cairn_admin_api::{ChangeError, peer};
 pub use cairn_request_log::FailedRequest;
-use cairn_runtime::warnings;
+pub use cairn_runtime::jobs::{JobError, JobStatus};
+use cairn_runtime::{jobs, warnings};
 use cairn_status::monitor::traffic::Traffic;
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +24,7 @@ pub(crate) const PROCESS_PATH: &str = "/admin/v1/process-activity";
 /// Maximum length of each list of warnings or failed requests.
 const ENTRIES_MAX: usize = 200;
 
-/// Activity of a cluster, in the format of `cairn admin activity --json`. Lists have the newest entry first.
+/// Activity of a cluster, in the format of `cairn admin activity --json`. Lists of events have the newest first.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Activity {
     /// Beginning of the oldest count of traffic, in milliseconds since 1970.
@@ -41,6 +43,9 @@ pub struct Activity {
     /// Whether one process runs all roles, so that its name means nothing to people.
     #[serde(default)]
     pub is_one_server: bool,
+    /// Periodic jobs of each process, in the order of their names. Earlier releases report none.
+    #[serde(default)]
+    pub jobs: Vec<Reported<JobStatus>>,
 }
 
 /// Entry with the process that has recorded it.
@@ -48,7 +53,7 @@ pub struct Activity {
 pub struct Reported<T> {
     /// Name of the process.
     pub process: String,
-    /// Warning or failed request.
+    /// Warning, failed request or job.
     #[serde(flatten)]
     pub entry: T,
 }
@@ -79,6 +84,7 @@ pub(crate) struct ProcessActivity {
     traffic: BTreeMap<u64, Traffic>,
     warnings: Vec<LogLine>,
     failures: Vec<FailedRequest>,
+    jobs: Vec<JobStatus>,
 }
 
 impl Part for ProcessActivity {
@@ -104,11 +110,20 @@ impl Activity {
         }
         let failures = part.failures.into_iter();
         let (server, client) = failures.partition(|request| request.status >= 500);
-        merge(&mut self.server_errors, process, server, |one| one.time_ms);
-        merge(&mut self.client_errors, process, client, |one| one.time_ms);
-        merge(&mut self.warnings, process, part.warnings, |one| {
-            one.time_ms
+        merge(&mut self.server_errors, process, server, |request| {
+            request.time_ms
         });
+        merge(&mut self.client_errors, process, client, |request| {
+            request.time_ms
+        });
+        merge(&mut self.warnings, process, part.warnings, |line| {
+            line.time_ms
+        });
+        self.jobs
+            .extend(part.jobs.into_iter().map(|entry| Reported {
+                process: process.to_owned(),
+                entry,
+            }));
     }
 }
 
@@ -124,6 +139,7 @@ pub(crate) fn own(admin: Option<&Admin>) -> ProcessActivity {
     let mut part = ProcessActivity {
         instance: admin.map(|admin| admin.monitor.instance),
         warnings: lines.collect(),
+        jobs: jobs::list(),
         ..ProcessActivity::default()
     };
     if let Some(admin) = admin
@@ -153,6 +169,9 @@ pub(crate) async fn show(admin: &Admin) -> Result<Activity, ChangeError> {
     for (process, part) in gathered.parts {
         activity.add(&process, part);
     }
+    activity
+        .jobs
+        .sort_by(|left, right| left.entry.name.cmp(&right.entry.name));
     Ok(activity)
 }
 
@@ -164,4 +183,26 @@ fn merge<T>(list: &mut Vec<Reported<T>>, process: &str, entries: Vec<T>, time: f
     }));
     list.sort_by_key(|reported| Reverse(time(&reported.entry)));
     list.truncate(ENTRIES_MAX);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn earlier_releases_report_no_jobs() {
+        let old_part = r#"{"instance":1,"since_ms":5,"traffic":{},"warnings":[],"failures":[]}"#;
+        let new_part = r#"{"jobs":[{"name":"scrub disks","runs":2}]}"#;
+        let mut activity = Activity::default();
+        activity.add("old", serde_json::from_str(old_part).unwrap());
+        activity.add("new", serde_json::from_str(new_part).unwrap());
+
+        let mut json = serde_json::to_value(&activity).unwrap();
+        let jobs = json.as_object_mut().unwrap().remove("jobs").unwrap();
+        assert_eq!(jobs.as_array().unwrap().len(), 1);
+        assert_eq!(jobs[0]["process"], "new");
+        assert_eq!(jobs[0]["runs"], 2);
+        let old_reply: Activity = serde_json::from_value(json).unwrap();
+        assert!(old_reply.jobs.is_empty());
+    }
 }

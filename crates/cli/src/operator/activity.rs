@@ -1,5 +1,7 @@
 //! `cairn admin activity`.
 
+mod jobs;
+
 use std::fmt;
 
 use anyhow::Result;
@@ -88,6 +90,7 @@ impl Text for Activity {
         }
         write_missing(f, &self.missing)?;
         let is_cluster = !self.is_one_server;
+        jobs::write(f, &self.jobs, is_cluster)?;
         write_list(f, "warnings", &self.warnings, is_cluster, log_line)?;
         write_list(
             f,

@@ -1,0 +1,55 @@
+//! `cairn admin activity` lists the periodic jobs of a server.
+
+use std::fs;
+
+use cairn_dev_tests::server::Server;
+use cairn_dev_tests::wait;
+use serde_json::Value;
+
+use super::{TIMEOUT, serve, start_with_objects};
+use crate::census::run;
+
+const RELOAD: &str = "reload master keys";
+
+/// Waits until a job of this name is listed in a state for which `holds` returns `true`.
+fn wait_for_job(server: &Server, name: &str, holds: impl Fn(&Value) -> bool) -> Value {
+    let found = wait::poll(TIMEOUT, || {
+        let activity = run(server, "activity", 0);
+        let mut jobs = activity["jobs"].as_array().unwrap().iter();
+        jobs.find(|job| job["name"] == name && holds(job)).cloned()
+    });
+    found.unwrap_or_else(|| panic!("{name}: {}", run(server, "activity", 0)["jobs"]))
+}
+
+#[test]
+fn jobs_are_listed_with_their_last_run_and_error() {
+    let (scratch, options) = serve(2);
+    let file = scratch.path().join("keys/master.key");
+    let options = options.env("CAIRN_CLUSTER_MASTER_KEY_FILE", file.to_str().unwrap());
+    let server = start_with_objects(&options);
+    let has_run = |job: &Value| job["last_run_ms"].is_u64();
+    for name in ["apply lifecycle rules", "check the directories", RELOAD] {
+        wait_for_job(&server, name, has_run);
+    }
+    let scrub = wait_for_job(&server, "scrub disks", has_run);
+    assert_eq!(scrub["needs_disks"], true);
+    let topology = wait_for_job(&server, "refresh the topology", has_run);
+    assert_eq!(topology["watches_metadata"], true);
+
+    let key = fs::read(&file).unwrap();
+    fs::write(&file, "not a key\n").unwrap();
+    wait_for_job(&server, RELOAD, |job| job["is_failing"] == true);
+    let text = server.admin(&["activity"]).stdout;
+    let mut lines = text.lines().map(str::trim);
+    let line = lines.find(|line| line.starts_with(RELOAD)).unwrap();
+    assert!(line.contains("last run "), "{text}");
+    assert!(lines.next().unwrap().starts_with("failing: "), "{text}");
+
+    fs::write(&file, key).unwrap();
+    let recovered = wait_for_job(&server, RELOAD, |job| job["is_failing"] == false);
+    assert!(recovered["last_error"]["message"].is_string());
+    let metrics = server.scrape();
+    for metric in ["cairn_job_runs_total", "cairn_job_failures_total"] {
+        assert!(metrics.count(metric, &[("name", RELOAD)]) > 0, "{metric}");
+    }
+}
