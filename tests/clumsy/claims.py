@@ -36,7 +36,7 @@ UNCAPPED_MESSAGES = 6
 # Number of small objects up to which the promised room is tried.
 SMALL_OBJECTS = 20
 # Time in which a server that is awake writes to its directories, if it has several.
-REST_SECONDS = 6
+SLEEP_SECONDS = 6
 
 
 def start_and_compare(owner: Owner, machine: Machine, moment: float = math.inf) -> str | None:
@@ -236,7 +236,7 @@ def find_unannounced(owner: Owner, kinds: set[str]) -> str | None:
     return None
 
 
-def read_rest(_owner: Owner, status: Status) -> int | None:
+def read_sleep(_owner: Owner, status: Status) -> int | None:
     return status.field("server", "rest", "checked_ms")
 
 
@@ -249,7 +249,7 @@ def find_writes(owner: Owner, _checked_ms: int) -> str | None:
         return changes
 
     before = list_changes()
-    time.sleep(REST_SECONDS)
+    time.sleep(SLEEP_SECONDS)
     written = sorted({str(path) for path, _ in before ^ list_changes()})
     return f"the server has written to {', '.join(written)}" if written else None
 
@@ -257,7 +257,7 @@ def find_writes(owner: Owner, _checked_ms: int) -> str | None:
 UNUSED = Claim("unused", read_disuse, write_while_quiet, AREAS)
 CLAIMS = [
     # First, because the other claims wake the disks.
-    Claim("rest", read_rest, find_writes, []),
+    Claim("sleep", read_sleep, find_writes, []),
     UNUSED,
     Claim("health-path", read_health, call_health_path, AREAS),
     Claim("announced", read_lasting_problems, find_unannounced, []),

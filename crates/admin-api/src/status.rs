@@ -39,7 +39,7 @@ pub use keys::{EncryptionStatus, MasterKeyState, MasterKeyStatus};
 pub use metadata::{GroupBacklog, GroupStatus, MetaDiskStatus, MetaRows, ReplicaStatus};
 pub use nodes::{NodeRole, NodeState, NodeStatus};
 pub use readiness::{NotReadyReason, Readiness, Writes};
-pub use safety::{DirectoryStatus, DiskRest, ServerStatus, Survival};
+pub use safety::{DirectoryStatus, DiskSleep, ServerStatus, Survival};
 pub use subject::Subject;
 
 /// Timeout for each response of a group or a node while a status is collected.
@@ -203,9 +203,9 @@ impl ClusterStatus {
         self.has_finding(&[FindingKind::CheckPending, FindingKind::CensusMissing])
     }
 
-    /// Returns the current rest of a single server's disks.
-    pub fn disk_rest(&self) -> Option<DiskRest> {
-        self.server.as_ref()?.rest
+    /// Returns the current sleep of a single server's disks.
+    pub fn disk_sleep(&self) -> Option<DiskSleep> {
+        self.server.as_ref()?.sleep
     }
 
     /// Returns whether any problem or warning is of one of these kinds.

@@ -90,7 +90,7 @@ impl Config {
         parse_profile("serve.profile", &serve.profile).map(drop)
     }
 
-    /// Returns the longest rest of the disks of an idle server; `None` if they never rest, or the data is in memory.
+    /// Returns the longest sleep of the disks of an idle server; `None` if they never sleep, or the data is in memory.
     pub fn disk_sleep(&self) -> Option<Duration> {
         let sleep = self.serve.disk_sleep.get();
         (!sleep.is_zero() && !self.dev.in_memory).then_some(sleep)

@@ -9,7 +9,7 @@ import { isInUse, patch } from "./patch.js";
 import { readPage, send } from "./requests.js";
 
 /** Time without scrolling after which the position is stored. Browsers limit the rate of changes to the history. */
-const SCROLL_REST_MS = 300;
+const SCROLL_PAUSE_MS = 300;
 
 const root = document.documentElement;
 const directory = new URL("./", location.href).href;
@@ -197,7 +197,7 @@ on("submit", "form:not([method=dialog], [target], [data-native])", async (form, 
 // After Back or Forward, it is too late to store the position of the page that was left.
 addEventListener("scroll", () => {
   clearTimeout(scrollTimer);
-  scrollTimer = setTimeout(() => root.hasAttribute("data-loading") || storeScroll(), SCROLL_REST_MS);
+  scrollTimer = setTimeout(() => root.hasAttribute("data-loading") || storeScroll(), SCROLL_PAUSE_MS);
 });
 
 addEventListener("popstate", (event) => {

@@ -70,7 +70,7 @@ def measure(servers: dict[str, Server], seconds: int) -> None:
     pauses = longest_pauses(servers, seconds)
     after = {name: counters(server) for name, server in servers.items()}
     elapsed = time.monotonic() - start
-    print(f"{'idle':<28}{'cores':>7}{'wake-ups/min':>14}{'MiB written/day':>17}{'disks rest':>12}{'memory':>12}")
+    print(f"{'idle':<28}{'cores':>7}{'wake-ups/min':>14}{'MiB written/day':>17}{'disks sleep':>12}{'memory':>12}")
     for name, server in servers.items():
         cores = (after[name].cpu_seconds - before[name].cpu_seconds) / elapsed
         written_mib = (after[name].written_bytes - before[name].written_bytes) / elapsed * SECONDS_PER_DAY / 2**20

@@ -15,7 +15,7 @@ def let_the_idle_disks_sleep(owner: Owner) -> None:
         owner.shell.record(f"export {SETTING}=1h")
         variables[SETTING] = "1h"
     owner.recover()
-    owner.expect(lambda status: status.field("server", "rest"), "rest", "the disks do not rest", IDLE_SECONDS)
+    owner.expect(lambda status: status.field("server", "rest"), "sleep", "the disks do not sleep", IDLE_SECONDS)
     if owner.random.random() < 0.5:
         owner.check("disks")
         owner.write()

@@ -69,13 +69,14 @@ pub struct ServerStatus {
     /// Clause about another store that was known when this one was created, while this one has had no object.
     #[serde(skip)]
     pub other_store: Option<String>,
-    /// Current rest of the disks; `None` while they are awake.
-    pub rest: Option<DiskRest>,
+    /// Current sleep of the disks; `None` while they are awake.
+    #[serde(rename = "rest")]
+    pub sleep: Option<DiskSleep>,
 }
 
 /// Time in which an idle server leaves its disks alone, so that the status shows them as they were at its start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskRest {
+pub struct DiskSleep {
     /// Last check of the disks, in milliseconds since 1970.
     pub checked_ms: u64,
     /// Next check of the disks unless work wakes them earlier, in milliseconds since 1970.

@@ -311,9 +311,9 @@ endpoints! {
 }
 
 impl Endpoint {
-    /// Whether the call ends a rest of the disks. Those that only show the state of the server do not.
+    /// Whether the call ends a sleep of the disks. Those that only show the state of the server do not.
     fn needs_disks(self) -> bool {
-        // A change of repair ends the rest by its mutation.
+        // A change of repair ends the sleep by its mutation.
         let shows_state = matches!(
             self,
             Self::Requests | Self::OwnRequests | Self::Top | Self::OwnTop | Self::Repair

@@ -176,9 +176,9 @@ fn write_summary(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Res
     for line in safety::safety_lines(status) {
         writeln!(f, "{line}")?;
     }
-    if let Some(rest) = status.disk_rest() {
-        let checked = Time(rest.checked_ms);
-        let next = Time(rest.next_check_ms);
+    if let Some(sleep) = status.disk_sleep() {
+        let checked = Time(sleep.checked_ms);
+        let next = Time(sleep.next_check_ms);
         writeln!(
             f,
             "the disks rest: last checked {checked}, next check by {next}"

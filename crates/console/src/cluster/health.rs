@@ -120,11 +120,11 @@ impl HealthPage<'_> {
         ))
     }
 
-    /// Returns the sentences on the age of the last check, while the disks rest.
-    fn rest_note(&self) -> Option<String> {
-        let checked_ms = self.status.disk_rest()?.checked_ms;
+    /// Returns the sentences on the age of the last check, while the disks sleep.
+    fn sleep_note(&self) -> Option<String> {
+        let checked_ms = self.status.disk_sleep()?.checked_ms;
         let age = format::duration(self.now_ms.saturating_sub(checked_ms) / 1000);
-        Some(text::health::disks_rest(age))
+        Some(text::health::disks_sleep(age))
     }
 
     /// Returns the erasure profiles of new objects.

@@ -76,7 +76,7 @@ pub(super) fn verdict(status: &ClusterStatus) -> String {
         counted(causes as u64, "problem")
     } else if status.is_incomplete() {
         "no problem found, but not everything is checked yet".to_owned()
-    } else if status.disk_rest().is_some() {
+    } else if status.disk_sleep().is_some() {
         "healthy when the disks were last checked".to_owned()
     } else {
         "healthy".to_owned()
