@@ -6,13 +6,13 @@ use std::time::Duration;
 use cairn_access_admin::quotas;
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::ConsumerStatus;
-use cairn_client::{Buckets, Changes, QueryError, Quotas, RepeatedQueries, TopologyCache};
+use cairn_client::{AllGroups, Buckets, QueryError, Quotas, RepeatedQueries, TopologyCache};
 use cairn_identity::Topic;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, WatchedGroups};
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, Tasks, polling};
+use cairn_runtime::{Metrics, Tasks};
 use cairn_status::inspect::feeds;
 use cairn_types::account::CanonicalId;
-use cairn_types::id::GroupId;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::feed::ConsumerPage;
 use cairn_types::settings::Quota;
@@ -62,34 +62,33 @@ pub fn start(buckets: Buckets, topology: TopologyCache, metrics: Metrics, tasks:
     tasks.spawn_essential("feed metrics", follow_feeds(buckets, topology, metrics));
 }
 
-/// Waits for a beat of `PASS_INTERVAL` at which any group may have changed since the previous wait.
-async fn await_change(changes: &mut Changes, topology: &TopologyCache) {
-    loop {
-        polling::pause(PASS_INTERVAL).await;
-        let layout = topology.current();
-        let data_groups = layout.topology().data_groups.iter().copied();
-        if changes.take_any(data_groups.chain([GroupId::ROOT])) {
-            return;
-        }
-    }
-}
-
 /// Keeps the metrics of buckets and owners up to date, until the future is dropped. A bucket whose data group is
 /// unavailable keeps its last values.
 async fn follow_usage(buckets: Buckets, topology: TopologyCache, metrics: Metrics) {
     let mut exported = BTreeSet::new();
     let mut owners = BTreeMap::new();
-    let mut changes = Changes::new(buckets.meta());
+    let groups = AllGroups::new(buckets.meta(), topology);
+    let mut job = Job::new(
+        "measure buckets",
+        Interval::ScaledBeat(PASS_INTERVAL),
+        groups,
+        DiskNeed::None,
+    )
+    .at_once();
     loop {
-        if let Err(error) = update_buckets(&buckets, &metrics, &mut exported).await {
+        let mut run = job.due().await;
+        if let Err(error) = run
+            .perform(update_buckets(&buckets, &metrics, &mut exported))
+            .await
+        {
             tracing::debug!(%error, "failed to list the buckets for their metrics");
-            changes.reset();
         }
-        if let Err(error) = update_owners(&buckets, &metrics, &mut owners).await {
+        if let Err(error) = run
+            .perform(update_owners(&buckets, &metrics, &mut owners))
+            .await
+        {
             tracing::debug!(%error, "failed to list the quotas for their metrics");
-            changes.reset();
         }
-        await_change(&mut changes, &topology).await;
     }
 }
 
@@ -183,25 +182,31 @@ fn set_owner(metrics: &Metrics, owner: &CanonicalId, values: [Option<u64>; 4]) {
 async fn follow_feeds(buckets: Buckets, topology: TopologyCache, metrics: Metrics) {
     let mut exported = Gauges::default();
     let mut pages = Vec::new();
-    let mut changes = Changes::new(buckets.meta());
     let mut queries = RepeatedQueries::new(buckets.meta());
+    let groups = AllGroups::new(buckets.meta(), topology);
+    let mut job = Job::new(
+        "measure feeds",
+        Interval::ScaledBeat(PASS_INTERVAL),
+        groups,
+        DiskNeed::None,
+    )
+    .at_once();
     loop {
+        let mut run = job.due().await;
         let buckets = Buckets::new(queries.next_round());
-        match measure_feeds(&buckets, &mut pages).await {
+        match run.perform(measure_feeds(&buckets, &mut pages)).await {
             Ok((gauges, consumers)) => {
                 exported.replace(gauges, &metrics);
                 if consumers > 0 {
                     // The lag of a consumer grows without any change.
-                    changes.reset();
+                    job.groups().mark_changed();
                 }
                 tokio::time::sleep(feeds::pause_after(consumers)).await;
             }
             Err(error) => {
                 tracing::debug!(%error, "failed to read the consumers for their metrics");
-                changes.reset();
             }
         }
-        await_change(&mut changes, &topology).await;
     }
 }
 

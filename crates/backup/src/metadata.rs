@@ -8,7 +8,8 @@ use std::time::Duration;
 use cairn_client::{Blobs, MetaClient, ShardClient, TopologyCache};
 use cairn_crypto::KeyRing;
 use cairn_meta::{BackupConfig, BackupStore};
-use cairn_runtime::{Tasks, disk_sleep};
+use cairn_runtime::Tasks;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 
 use crate::places::disks::DiskStore;
 
@@ -83,12 +84,17 @@ impl MetadataBackup {
 
 /// Removes the backup from the disks whenever the leader has a verified one elsewhere, or none. Runs forever.
 async fn discard_unused(disks: Arc<DiskStore>, blobs: Blobs) {
+    let mut job = Job::new(
+        "discard an unused backup",
+        Interval::Pause(DISCARD_INTERVAL),
+        NoGroups,
+        DiskNeed::Awake,
+    );
     loop {
-        tokio::time::sleep(DISCARD_INTERVAL).await;
-        disk_sleep::until_awake().await;
+        let mut run = job.due().await;
         if let Ok(backup) = blobs.backup().await
             && backup.is_none_or(|backup| !backup.is_on_disks && backup.verified_ms > 0)
-            && let Err(error) = disks.discard().await
+            && let Err(error) = run.perform(disks.discard()).await
         {
             tracing::debug!(%error, "failed to remove the unused backup from the disks");
         }

@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::FullBackup;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::{Backoff, Mutex, Tasks, millis, polling};
 use cairn_types::namespace::BLOB_LEASE_VERSION;
 
@@ -178,8 +179,14 @@ impl Schedule {
         let mut not_before = Duration::ZERO;
         let mut read_backoff = BACKOFF;
         let mut next_read = Duration::ZERO;
+        let mut job = Job::new(
+            "back up and verify everything",
+            Interval::ScaledBeat(POLL_INTERVAL),
+            NoGroups,
+            DiskNeed::None,
+        );
         loop {
-            polling::pause(POLL_INTERVAL).await;
+            let mut run = job.due().await;
             let state = self.site.state();
             if state.is_unreachable {
                 // A backup that has failed for this reason is repeated as soon as the place is back.
@@ -202,6 +209,13 @@ impl Schedule {
                     read_backoff.next_delay()
                 };
                 next_read = self.site.clock.monotonic() + pause;
+            } else {
+                run.skip();
+                continue;
+            }
+            let state = self.site.state();
+            if let Some(error) = state.error.or(state.verify_error) {
+                run.fail(error);
             }
         }
     }

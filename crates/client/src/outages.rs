@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::fmt::Display;
 use std::time::Duration;
 
-use cairn_runtime::{Mutex, Tasks, polling};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::{Mutex, Tasks};
 
 use crate::meta::MetaClient;
 use crate::topology::TopologyCache;
@@ -60,12 +61,18 @@ pub fn watch_metadata_nodes(meta: &MetaClient, topology: &TopologyCache, tasks: 
     let topology = topology.clone();
     tasks.spawn_essential("watch metadata nodes", async move {
         let outages = OutageLog::new("metadata");
+        let interval = Interval::ScaledBeat(ROUTINE_PROBE_INTERVAL);
+        let mut job = Job::new(
+            "probe the metadata servers",
+            interval,
+            NoGroups,
+            DiskNeed::None,
+        );
         loop {
-            if outages.failures.lock().is_empty() {
-                polling::pause(ROUTINE_PROBE_INTERVAL).await;
-            } else {
-                polling::beat(PROBE_INTERVAL).await;
+            if !outages.failures.lock().is_empty() {
+                job.wait_next(Interval::Beat(PROBE_INTERVAL));
             }
+            let _run = job.due().await;
             let layout = topology.current();
             let probes = layout.topology().meta_nodes.iter().map(|node| async {
                 let error = meta.node_status(node.id).await.err();

@@ -24,7 +24,8 @@ use cairn_rpc::proto::storage::{
     PinBlobsRequest, RemoveBlobsRequest,
 };
 use cairn_rpc::server::MAX_MESSAGE_LEN;
-use cairn_runtime::{Mutex, SharedClock, Tasks, polling};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::{Mutex, SharedClock, Tasks};
 use cairn_types::cluster::{DiskHealth, StorageNode};
 use cairn_types::id::{BlobId, DiskId, Epoch, NodeId, PlacementGroupId};
 use futures::future::BoxFuture;
@@ -167,16 +168,17 @@ impl ShardClient {
         let client = self.clone();
         tasks.spawn_essential("watch disks", async move {
             let outages = OutageLog::new("storage");
+            let interval = Interval::Beat(health::REFRESH_INTERVAL);
+            let mut job =
+                Job::new("find available disks", interval, NoGroups, DiskNeed::None).at_once();
             loop {
+                let _run = job.due().await;
                 let all_in_service = client.refresh_health(&outages).await;
-                let interval = if !all_in_service {
-                    health::UNAVAILABLE_REFRESH_INTERVAL
+                if !all_in_service {
+                    job.wait_next(Interval::Beat(health::UNAVAILABLE_REFRESH_INTERVAL));
                 } else if client.health.is_idle() {
-                    health::IDLE_REFRESH_INTERVAL
-                } else {
-                    health::REFRESH_INTERVAL
-                };
-                polling::beat(interval).await;
+                    job.wait_next(Interval::Beat(health::IDLE_REFRESH_INTERVAL));
+                }
             }
         });
     }

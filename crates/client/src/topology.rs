@@ -11,8 +11,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use cairn_runtime::Tasks;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_runtime::phases::{self, Phase};
-use cairn_runtime::{Tasks, polling};
 use cairn_types::cluster::{
     ChangedIds, Controls, Disk, DiskCondition, MemberMove, PlacementGroup, Pool, StorageNode,
     Topology,
@@ -21,7 +22,7 @@ use cairn_types::id::{DiskId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId};
 use cairn_types::namespace::{RootQuery, RootView};
 use futures::future::BoxFuture;
 
-use crate::meta::{Changes, MetaClient, QueryError};
+use crate::meta::{MetaClient, QueryError, RootGroup};
 use members::MemberIndex;
 use spread::Spread;
 
@@ -204,16 +205,20 @@ impl TopologyCache {
             return;
         };
         meta.watch_changes(tasks);
-        let mut changes = Changes::new(meta);
+        let root = RootGroup::new(meta);
         let cache = self.clone();
         tasks.spawn_essential("watch topology", async move {
+            let mut job = Job::new(
+                "refresh the topology",
+                Interval::Beat(REFRESH_INTERVAL),
+                root,
+                DiskNeed::None,
+            );
             loop {
-                polling::beat(REFRESH_INTERVAL).await;
-                changes.wait(GroupId::ROOT).await;
+                let mut run = job.due().await;
                 // The old topology stays in use. A request that needs a newer one refreshes the cache itself.
-                if let Err(error) = cache.refresh().await {
+                if let Err(error) = run.perform(cache.refresh()).await {
                     tracing::debug!(%error, "failed to refresh the topology");
-                    changes.reset();
                 }
             }
         });

@@ -180,7 +180,7 @@ impl Reception<'_> {
         }
     }
 
-    /// Sleeps until `deadline`, and then waits until memory is scarce.
+    /// Waits until `deadline`, and then until memory is scarce.
     async fn await_scarcity(&self, deadline: Instant) {
         tokio::time::sleep_until(deadline).await;
         while !self.budget.is_scarce() {

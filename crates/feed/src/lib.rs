@@ -19,8 +19,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Changes, Feeds, MetaClient};
-use cairn_runtime::{SharedClock, Tasks, polling, random};
+use cairn_client::{Feeds, MetaClient, QueryError, RootGroup};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, WatchedGroups};
+use cairn_runtime::{SharedClock, Tasks, random};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::feed::ConsumerKind;
 use cairn_types::namespace::{FEED_VERSION, RootQuery, RootView};
@@ -85,29 +86,35 @@ pub fn start(runner: Runner, tasks: &Tasks) {
     });
     tasks.spawn_essential("feeds", async move {
         let mut started = 0;
-        let mut changes = Changes::new(&meta);
+        let mut job = Job::new(
+            "start consumers of changes",
+            Interval::ScaledBeat(GROUPS_INTERVAL),
+            RootGroup::new(&meta),
+            DiskNeed::None,
+        )
+        .at_once();
         loop {
-            changes.wait(GroupId::ROOT).await;
-            let count = groups_with_feeds(&meta).await;
+            let mut run = job.due().await;
+            let Ok(Some(count)) = run.perform(groups_with_feeds(&meta)).await else {
+                job.groups().mark_changed();
+                job.wait_next(Interval::ScaledBeat(POLL_INTERVAL));
+                continue;
+            };
             while started < count {
                 started += 1;
                 let run = group::run(Arc::clone(&shared), GroupId::new(started));
                 shared.tasks.spawn_essential_until_done("feed group", run);
             }
-            polling::pause(GROUPS_INTERVAL).await;
         }
     });
 }
 
-/// Waits until the metadata format has feeds, and returns the number of data groups.
-async fn groups_with_feeds(meta: &MetaClient) -> u16 {
-    loop {
-        if let Ok(view) = meta.query_root(RootQuery::Cluster).await
-            && let RootView::Cluster(Some(info)) = view.value
-            && info.apply_version >= FEED_VERSION
-        {
-            return info.data_group_count;
+/// Returns the number of data groups; `None` until the metadata format has feeds.
+async fn groups_with_feeds(meta: &MetaClient) -> Result<Option<u16>, QueryError> {
+    Ok(match meta.query_root(RootQuery::Cluster).await?.value {
+        RootView::Cluster(Some(info)) if info.apply_version >= FEED_VERSION => {
+            Some(info.data_group_count)
         }
-        polling::pause(POLL_INTERVAL).await;
-    }
+        _ => None,
+    })
 }

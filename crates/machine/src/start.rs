@@ -90,10 +90,12 @@ fn run(
 
 /// Runs the server, and stops all tasks afterwards, even if startup failed or was interrupted.
 async fn run_and_stop(plan: Plan) -> Result<()> {
+    let clock = SystemClock::shared();
+    let metrics = monitoring::SINGLE_SERVER.metrics();
     let context = ProcessContext {
-        clock: SystemClock::shared(),
-        metrics: monitoring::SINGLE_SERVER.metrics(),
-        tasks: Tasks::new(),
+        tasks: Tasks::for_process(clock.clone(), metrics.clone()),
+        clock,
+        metrics,
     };
     let (audit, audit_tasks) =
         monitoring::SINGLE_SERVER.start_audit(&plan.config, &plan.remotes, &context)?;
@@ -166,12 +168,17 @@ async fn serve_until_stopped(
         reload_on_hangups(hangups, &plan.setup, &admin).await
     };
     let disk_sleep = plan.config.disk_sleep();
+    let supervision = Box::pin(roles.supervisor.supervise(
+        &plan.secrets,
+        &admin.monitor,
+        disk_sleep,
+    ));
     let reason = tokio::select! {
         stop = signals.stop_requested() => stop.map_err(Into::into),
-        failure = Box::pin(roles.supervisor.supervise(&plan.secrets, &admin.monitor, disk_sleep)) => Err(failure),
+        failure = context.tasks.with_jobs(supervision) => Err(failure),
         Err(error) = opening => Err(error),
     };
-    roles.supervisor.end_rest().await;
+    roles.supervisor.end_sleep().await;
     if let Ok(signal) = &reason {
         tracing::info!(signal, "stopping");
         shutdown::drain(&frontend.s3_tasks, &plan.config).await;

@@ -6,7 +6,7 @@
 
 mod placement;
 pub(crate) mod pool;
-mod rest;
+mod sleep;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,13 +17,13 @@ use anyhow::Result;
 use cairn_admin_api::status::ServerStatus;
 use cairn_client::{MetaClient, TopologyCache};
 use cairn_process::keys::master_key::Secrets;
-use cairn_runtime::polling;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_status::monitor::Monitor;
 use cairn_storage::Storage;
 use cairn_types::id::{DiskId, NodeId};
 use tokio::sync::watch;
 
-use self::rest::IdleTimer;
+use self::sleep::IdleTimer;
 use crate::directories::{Directories, Directory, Presence};
 use crate::replicas::{Replicas, VoterChange};
 
@@ -65,7 +65,7 @@ pub(crate) struct Progress {
 
 impl Supervisor {
     /// Runs rounds until the server has to stop, and returns the reason. Between two rounds, the disks of an idle
-    /// server rest for up to `disk_sleep`. Cancel safe if the server then calls `end_rest` and stops.
+    /// server sleep for up to `disk_sleep`. Cancel safe if the server then calls `end_sleep` and stops.
     pub(crate) async fn supervise(
         &mut self,
         secrets: &Secrets,
@@ -73,16 +73,21 @@ impl Supervisor {
         disk_sleep: Option<Duration>,
     ) -> anyhow::Error {
         let mut idle = IdleTimer::start();
+        let mut job = Job::new(
+            "check the directories",
+            Interval::Beat(ROUND_INTERVAL),
+            NoGroups,
+            DiskNeed::None,
+        );
         loop {
-            polling::beat(ROUND_INTERVAL).await;
-            if let Err(error) = self.run_round(secrets).await {
+            if let Err(error) = job.run(self.run_round(secrets)).await {
                 return error;
             }
             if let Some(longest) = disk_sleep
                 && idle.has_expired()
-                && self.may_rest(monitor)
+                && self.may_sleep(monitor)
             {
-                self.rest(longest).await;
+                self.sleep(longest).await;
                 idle = IdleTimer::start();
             }
         }

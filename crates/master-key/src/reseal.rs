@@ -8,7 +8,7 @@ use cairn_client::{Accounts, IdentityCache};
 use cairn_crypto::package::sealed_under;
 use cairn_crypto::{KeyRing, MasterKey, Purpose};
 use cairn_keys::ClusterKeys;
-use cairn_runtime::polling;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::account::{AccessKeyId, AccountEntry, IssuedKey, SealedSecret};
 use cairn_types::namespace::{AccountMutation, ResealedKey};
 use futures::future::BoxFuture;
@@ -29,17 +29,25 @@ impl MasterKeys {
             let accounts = Accounts::new(meta.clone());
             let cache = IdentityCache::new(meta);
             let mut damaged = HashSet::new();
+            let mut job = Job::new(
+                "reseal secrets",
+                Interval::Beat(BATCH_INTERVAL),
+                NoGroups,
+                DiskNeed::None,
+            );
             loop {
-                polling::beat(BATCH_INTERVAL).await;
+                let mut run = job.due().await;
                 if self.ring.ids().len() == 1 {
+                    run.stand_by();
                     continue;
                 }
                 let target = self.holders().await.resealing_key();
                 let Some(target) = target.and_then(|id| self.ring.get(id)) else {
+                    run.stand_by();
                     continue;
                 };
                 let key = target.id();
-                match cluster_keys.reseal(&target).await {
+                match run.perform(cluster_keys.reseal(&target)).await {
                     Ok(0) => {}
                     Ok(count) => {
                         tracing::info!(count, %key, "sealed cluster keys with the new master key");
@@ -48,7 +56,7 @@ impl MasterKeys {
                         tracing::warn!(%error, "failed to seal cluster keys again; retrying");
                     }
                 }
-                let identities = match cache.refresh().await {
+                let identities = match run.perform(cache.refresh()).await {
                     Ok(identities) => identities,
                     Err(error) => {
                         tracing::warn!(%error, "failed to read the secrets to seal them again; retrying");
@@ -60,7 +68,10 @@ impl MasterKeys {
                 if secrets == 0 {
                     continue;
                 }
-                match accounts.change(AccountMutation::ResealKeys { keys }).await {
+                match run
+                    .perform(accounts.change(AccountMutation::ResealKeys { keys }))
+                    .await
+                {
                     Ok(()) => {
                         tracing::info!(secrets, %key, "sealed secrets with the new master key");
                     }

@@ -31,8 +31,9 @@ use std::io;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Backoff, Metrics, Mutex, Tasks, millis, polling};
+use cairn_runtime::{Backoff, Metrics, Mutex, Tasks, millis};
 use cairn_types::id::{GroupId, NodeId};
 use tokio::sync::oneshot;
 
@@ -365,7 +366,15 @@ impl BackupProgress {
 /// Copies the position of the stream from the writer whenever this node has entries beyond it, forever. Any node may
 /// have to continue the stream.
 async fn follow_writer(node: Arc<Node>, backup: Arc<Backup>) {
+    let mut job = Job::new(
+        "follow the metadata backup",
+        Interval::Beat(PEER_INTERVAL),
+        NoGroups,
+        DiskNeed::None,
+    )
+    .at_once();
     loop {
+        let _run = job.due().await;
         let leader = node.root().and_then(|root| root.leader());
         let has_unshipped = (node.groups().iter())
             .any(|group| group.tables().applied_index() >= backup.first_unshipped(group.id()));
@@ -376,21 +385,18 @@ async fn follow_writer(node: Arc<Node>, backup: Arc<Backup>) {
             backup.progress().status.shipped_lens = status.shipped_lens;
         }
         if node.is_idle() {
-            polling::pause(IDLE_PEER_INTERVAL).await;
-        } else {
-            polling::beat(PEER_INTERVAL).await;
+            job.wait_next(Interval::ScaledBeat(IDLE_PEER_INTERVAL));
         }
     }
 }
 
-/// Waits until the next check whether work is due.
-async fn await_poll(node: &Node) {
-    let interval = if node.is_idle() {
+/// Returns the wait until the next check whether work is due.
+fn poll_interval(node: &Node) -> Interval {
+    Interval::Beat(if node.is_idle() {
         IDLE_POLL_INTERVAL
     } else {
         POLL_INTERVAL
-    };
-    polling::beat(interval).await;
+    })
 }
 
 /// Returns another node's view of the backup; `None` if that node has none, or does not respond.

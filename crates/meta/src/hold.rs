@@ -1,4 +1,4 @@
-//! Brief delay of a node's proposals, so that the groups of a busy store come to rest for `backup::freeze`.
+//! Brief delay of a node's proposals, so that the groups of a busy store stand still for `backup::freeze`.
 //!
 //! No guarantee depends on a hold. It ends early, or has no effect, whenever a node is slow or unreachable.
 

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_catalog::StoreError;
-use cairn_runtime::{Tasks, disk_sleep, error_chain, polling};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::{Tasks, error_chain};
 use cairn_types::namespace::{DataMutation, Mutation};
 use futures::future::join_all;
 use openraft::LogIdOptionExt;
@@ -40,68 +41,90 @@ const IDLE_LOG_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Starts the housekeeping tasks of a node. They also cover groups that are started later.
 pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
-    let clock = Arc::clone(node);
-    tasks.spawn_essential("meta clock", async move {
-        let mut blocked_checks = 0_u32;
-        let mut wrong_checks = 0_u32;
-        let count = |checks: u32, again: bool| if again { checks.saturating_add(1) } else { 0 };
-        loop {
-            if blocked_checks == 0 && wrong_checks == 0 && clock.is_idle() {
-                polling::beat(IDLE_CLOCK_INTERVAL).await;
-            } else {
-                tokio::time::sleep(CLOCK_INTERVAL).await;
-            }
-            blocked_checks = count(blocked_checks, is_blocked_by_clock(&clock));
-            if blocked_checks % CHECKS_BETWEEN_WARNINGS == 5 {
-                tracing::warn!(
-                    "too few voters agree with this node's clock: the groups led by this node reject writes"
-                );
-            }
-            wrong_checks = count(wrong_checks, is_clock_wrong(&clock));
-            if wrong_checks % CHECKS_BETWEEN_WARNINGS == 5 {
-                tracing::warn!(
-                    "this node's clock differs by more than 5 s from most metadata nodes: correct the clock; until then this node leads no group"
-                );
-            }
-            resign_if_clock_is_wrong(&clock).await;
+    tasks.spawn_essential("meta clock", check_clock(Arc::clone(node)));
+    tasks.spawn_essential("meta group chores", do_chores(Arc::clone(node)));
+    tasks.spawn_essential("meta log", keep_logs_short(Arc::clone(node), log_bytes));
+}
+
+/// Compares the node's clock with those of its peers, forever.
+async fn check_clock(node: Arc<Node>) {
+    let mut blocked_checks = 0_u32;
+    let mut wrong_checks = 0_u32;
+    let count = |checks: u32, again: bool| if again { checks.saturating_add(1) } else { 0 };
+    let mut job = Job::new(
+        "check the clock",
+        Interval::Pause(CLOCK_INTERVAL),
+        NoGroups,
+        DiskNeed::None,
+    );
+    loop {
+        if blocked_checks == 0 && wrong_checks == 0 && node.is_idle() {
+            job.wait_next(Interval::Beat(IDLE_CLOCK_INTERVAL));
         }
-    });
-    let expiry = Arc::clone(node);
-    tasks.spawn_essential("meta group chores", async move {
-        let mut totals = FeedTotals::default();
-        loop {
-            polling::pause(CHORE_INTERVAL).await;
-            disk_sleep::until_awake().await;
-            let budget = expiry.space().feed_budget();
-            if let Err(error) = limit_feeds(&expiry, budget, &mut totals).await {
-                tracing::warn!(error = error_chain(&error), "failed to measure the feeds");
+        let _run = job.due().await;
+        blocked_checks = count(blocked_checks, is_blocked_by_clock(&node));
+        if blocked_checks % CHECKS_BETWEEN_WARNINGS == 5 {
+            tracing::warn!(
+                "too few voters agree with this node's clock: the groups led by this node reject writes"
+            );
+        }
+        wrong_checks = count(wrong_checks, is_clock_wrong(&node));
+        if wrong_checks % CHECKS_BETWEEN_WARNINGS == 5 {
+            tracing::warn!(
+                "this node's clock differs by more than 5 s from most metadata nodes: correct the clock; until then this node leads no group"
+            );
+        }
+        resign_if_clock_is_wrong(&node).await;
+    }
+}
+
+/// Limits the feeds, and expires records and unfinished snapshots, forever.
+async fn do_chores(node: Arc<Node>) {
+    let mut totals = FeedTotals::default();
+    let mut job = Job::new(
+        "expire metadata records",
+        Interval::ScaledBeat(CHORE_INTERVAL),
+        NoGroups,
+        DiskNeed::Awake,
+    );
+    loop {
+        let mut run = job.due().await;
+        let budget = node.space().feed_budget();
+        if let Err(error) = limit_feeds(&node, budget, &mut totals).await {
+            run.fail(error_chain(&error));
+            tracing::warn!(error = error_chain(&error), "failed to measure the feeds");
+        }
+        for group in node.groups() {
+            if let Some(mut incoming) = group.incoming_snapshot() {
+                incoming.expire(node.clock().monotonic());
             }
-            for group in expiry.groups() {
-                if let Some(mut incoming) = group.incoming_snapshot() {
-                    incoming.expire(expiry.clock().monotonic());
-                }
-                if let Err(error) = expire_records(&expiry, &group).await {
-                    tracing::warn!(group = group.id().get(), error, "failed to expire records");
-                }
+            if let Err(error) = run.perform(expire_records(&node, &group)).await {
+                tracing::warn!(group = group.id().get(), error, "failed to expire records");
             }
         }
-    });
-    let logs = Arc::clone(node);
-    tasks.spawn_essential("meta log", async move {
-        loop {
-            if logs.is_idle() {
-                polling::beat(IDLE_LOG_INTERVAL).await;
-            } else {
-                tokio::time::sleep(LOG_INTERVAL).await;
-            }
-            purge_logs(&logs, log_bytes).await;
-            for group in logs.groups() {
-                if let Some(cause) = group.tables().take_snapshot_error() {
-                    logs.report_unreadable(&group, &cause);
-                }
+    }
+}
+
+/// Purges the logs, and reports tables that a snapshot could not read, forever.
+async fn keep_logs_short(node: Arc<Node>, log_bytes: u64) {
+    let mut job = Job::new(
+        "purge the metadata log",
+        Interval::Pause(LOG_INTERVAL),
+        NoGroups,
+        DiskNeed::None,
+    );
+    loop {
+        if node.is_idle() {
+            job.wait_next(Interval::Beat(IDLE_LOG_INTERVAL));
+        }
+        let _run = job.due().await;
+        purge_logs(&node, log_bytes).await;
+        for group in node.groups() {
+            if let Some(cause) = group.tables().take_snapshot_error() {
+                node.report_unreadable(&group, &cause);
             }
         }
-    });
+    }
 }
 
 /// Whether this node cannot propose commands in some group only because of clock skew: it is the leader and

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_rpc::turns::{Phase, get_turn};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::cluster::{ChosenVoters, MetaNode};
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::{Query, RootQuery, RootView, View, WorkRecord};
@@ -23,7 +24,7 @@ use crate::growth;
 use crate::node::Node;
 use crate::service::members::{self, Members};
 use crate::state::Tables;
-use cairn_runtime::{Mutex, error_chain, polling};
+use cairn_runtime::{Mutex, error_chain};
 
 /// Time between two checks of the members.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -48,9 +49,15 @@ pub(crate) async fn run(node: Arc<Node>, source: MemberSource) {
         announced: BTreeMap::new(),
         uneven_since: None,
     };
+    let mut job = Job::new(
+        "reconcile metadata members",
+        Interval::Beat(CHECK_INTERVAL),
+        NoGroups,
+        DiskNeed::None,
+    );
     loop {
-        polling::beat(keeper.interval()).await;
-        if let Err(reason) = keeper.reconcile().await {
+        job.wait_next(Interval::Beat(keeper.interval()));
+        if let Err(reason) = job.run(keeper.reconcile()).await {
             tracing::warn!(reason, "failed to reconcile group membership");
         }
     }

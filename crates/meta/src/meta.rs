@@ -352,7 +352,7 @@ impl Meta {
     /// mutations wait meanwhile: usually for a fraction of a second, and never for more than one. Cancel safe.
     ///
     /// # Errors
-    /// `Behind` if a group has no leader for ten seconds, or does not come to rest in several attempts. `Local` if
+    /// `Behind` if a group has no leader for ten seconds, or does not stand still in several attempts. `Local` if
     /// the tables cannot be read, or the node closes.
     pub fn freeze(&self) -> BoxFuture<'_, Result<FrozenMetadata, BackupError>> {
         Box::pin(backup::freeze(&self.node, &self.tasks))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::polling;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{GroupId, NodeId};
 use futures::future::join_all;
@@ -45,8 +45,14 @@ impl FailedChecks {
 pub(crate) async fn run(node: Arc<Node>) {
     let mut peers = BTreeMap::new();
     let mut leaders = FailedChecks::default();
+    let mut job = Job::new(
+        "check metadata peers",
+        Interval::Beat(CHECK_INTERVAL),
+        NoGroups,
+        DiskNeed::None,
+    );
     loop {
-        polling::beat(CHECK_INTERVAL).await;
+        let _run = job.due().await;
         // An unreadable topology is not logged here, because the keeper already reports it.
         let Some(Ok(mut registered)) = node.root().map(|root| keeper::registered(&root)) else {
             continue;

@@ -11,8 +11,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, Tasks, disk_sleep, error_chain, polling, threads};
+use cairn_runtime::{Metrics, Tasks, error_chain, threads};
 use cairn_types::cluster::Controls;
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::time::Timestamp;
@@ -67,11 +68,22 @@ pub(crate) fn start(node: &Arc<Node>, period: Duration, tasks: &Tasks, metrics: 
     };
     scrubber.publish();
     tasks.spawn_essential("meta scrub", async move {
+        let mut job = Job::new(
+            "scrub the metadata",
+            Interval::Beat(CHECK_INTERVAL),
+            NoGroups,
+            DiskNeed::KeptAwake,
+        )
+        .with_retry_delay(RETRY_INTERVAL);
         loop {
-            polling::beat(CHECK_INTERVAL).await;
-            if let Err(error) = disk_sleep::when_awake(Box::pin(scrubber.advance())).await {
-                tracing::warn!(error = %error_chain(&error), "failed to scrub the metadata; retrying");
-                tokio::time::sleep(RETRY_INTERVAL).await;
+            let step = async {
+                scrubber
+                    .advance()
+                    .await
+                    .map_err(|error| error_chain(&error))
+            };
+            if let Err(error) = job.run(step).await {
+                tracing::warn!(%error, "failed to scrub the metadata; retrying");
             }
         }
     });

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::polling;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::cluster::Topology;
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::{
@@ -58,12 +58,17 @@ impl Gate {
 /// Retries `activate` until the rules of this release are active. Reports a fatal failure if the cluster
 /// activates rules that this release lacks. Runs until then.
 pub(crate) async fn run(node: Arc<Node>) {
+    let mut job = Job::new(
+        "activate the metadata format",
+        Interval::Beat(ACTIVE_INTERVAL),
+        NoGroups,
+        DiskNeed::None,
+    );
     while node.activated_version() <= APPLY_VERSION {
         if node.apply_version() < APPLY_VERSION {
-            tokio::time::sleep(ATTEMPT_INTERVAL).await;
-        } else {
-            polling::beat(ACTIVE_INTERVAL).await;
+            job.wait_next(Interval::Pause(ATTEMPT_INTERVAL));
         }
+        let _run = job.due().await;
         activate(&node).await;
     }
     node.failure().report(format!(

@@ -145,9 +145,9 @@ async fn serve(setup: RoleSetup, signals: StopSignals) -> Result<()> {
     let remotes = Remotes::of_role(role, &config)?;
     cairn_process::system::processor::log_build_and_kernels();
     let context = ProcessContext {
+        tasks: Tasks::for_process(Arc::clone(&setup.clock), setup.metrics.clone()),
         clock: setup.clock,
         metrics: setup.metrics,
-        tasks: Tasks::new(),
     };
     let mut signals = Signals::new(signals, &context.tasks);
     let checks = SelfChecks::default();

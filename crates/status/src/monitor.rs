@@ -17,8 +17,9 @@ use cairn_admin_api::status::{
 use cairn_census::reports::Counts;
 use cairn_client::RepeatedQueries;
 use cairn_keys::Keys;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, Mutex, SharedClock, disk_sleep, millis, polling, random};
+use cairn_runtime::{Metrics, Mutex, SharedClock, millis, random};
 use cairn_types::cluster::DiskState;
 use cairn_types::word::Extensible;
 use futures::future::BoxFuture;
@@ -196,15 +197,22 @@ impl Monitor {
     }
 
     async fn keep_checking(&self) {
-        let mut queries = RepeatedQueries::new(&self.inspector.meta);
+        let queries = RepeatedQueries::new(&self.inspector.meta);
+        let mut job = Job::new(
+            "check the status",
+            Interval::ScaledBeat(CHECK_INTERVAL),
+            queries,
+            DiskNeed::None,
+        )
+        .at_once();
         loop {
-            let inspector = self.inspector.querying_with(queries.next_round());
-            let status = self.status_from(&inspector).await;
-            self.periodic.send_replace(Some(Arc::new(status)));
-            polling::pause(CHECK_INTERVAL).await;
+            let _run = job.due().await;
             if self.inspector.keys.serves_s3 {
                 self.traffic.sample();
             }
+            let inspector = self.inspector.querying_with(job.groups().next_round());
+            let status = self.status_from(&inspector).await;
+            self.periodic.send_replace(Some(Arc::new(status)));
         }
     }
 
@@ -212,16 +220,25 @@ impl Monitor {
     /// which also goes on while the machine is suspended.
     async fn keep_history(&self) {
         let mut looked_ms = self.clock.now().as_millis();
+        let mut job = Job::new(
+            "record usage",
+            Interval::ScaledBeat(CHECK_INTERVAL),
+            NoGroups,
+            DiskNeed::Awake,
+        );
         loop {
-            polling::pause(CHECK_INTERVAL).await;
+            let mut run = job.due().await;
             let now = self.clock.now().as_millis();
-            if now.abs_diff(looked_ms) < millis(HISTORY_INTERVAL) || disk_sleep::is_resting() {
+            if now.abs_diff(looked_ms) < millis(HISTORY_INTERVAL) {
+                run.skip();
                 continue;
             }
             looked_ms = now;
             let status = self.recent().await;
             if self.inspector.is_root_leader(&status)
-                && let Err(error) = history::record(&self.inspector.meta, &status).await
+                && let Err(error) = run
+                    .perform(history::record(&self.inspector.meta, &status))
+                    .await
             {
                 tracing::info!(%error, "postponed a sample of usage");
             }
@@ -268,7 +285,7 @@ impl Monitor {
         if let Some(server) = &status.server {
             self.metrics
                 .gauge("cairn_cluster_disks_resting", &[])
-                .set(server.rest.is_some().into());
+                .set(server.sleep.is_some().into());
         }
         self.unavailable_disks.update(status, &self.metrics);
         self.update_counts(status);

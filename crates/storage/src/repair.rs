@@ -329,7 +329,7 @@ fn memory_len(order: &Order) -> u32 {
 }
 
 async fn take_pause(pause: Duration) {
-    // Even a sleep of zero length takes a tick of the timer.
+    // Even a pause of zero length takes a tick of the timer.
     if !pause.is_zero() {
         tokio::time::sleep(pause).await;
     }

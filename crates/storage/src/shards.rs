@@ -448,12 +448,12 @@ impl Shards {
 
     /// Like `status`, but with a timeout. After a timeout, the last known status is returned if the disk has
     /// completed other jobs meanwhile, because it is then merely busy. Otherwise the disk counts as not
-    /// responding. A disk that rests is not measured.
+    /// responding. A disk that sleeps is not measured.
     ///
     /// # Errors
     /// The disk is out of service, or does not respond.
     pub async fn status_within(&self, limit: Duration) -> Result<DiskStatus, OutOfService> {
-        if disk_sleep::is_resting() {
+        if disk_sleep::is_asleep() {
             return self.core.cached_status();
         }
         let finished_before = self.threads.finished_jobs();

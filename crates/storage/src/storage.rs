@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use cairn_client::TopologyCache;
 use cairn_client::shards::SharedDisk;
-use cairn_runtime::{Metrics, Mutex, SharedClock, Tasks, disk_sleep};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::{Metrics, Mutex, SharedClock, Tasks};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{ClusterId, DiskId, NodeId};
 use futures::future::BoxFuture;
@@ -353,17 +354,23 @@ impl Storage {
         let slot = Arc::clone(slot);
         let disks = Arc::clone(&self.disks);
         self.tasks.spawn_essential("disk-collect", async move {
+            let mut job = Job::new(
+                "compact disks",
+                Interval::Pause(COLLECT_INTERVAL),
+                NoGroups,
+                DiskNeed::Awake,
+            );
             loop {
-                tokio::time::sleep(COLLECT_INTERVAL).await;
-                disk_sleep::until_awake().await;
+                let mut run = job.due().await;
                 let Ok(shards) = slot.shards() else {
+                    run.stand_by();
                     continue;
                 };
                 let share = disks.topology.get().map_or(FULL_SHARE, |topology| {
                     topology.current().controls().repair_share_percent
                 });
                 // Errors can be ignored here, because they were logged when they occurred.
-                let _ = shards.reclaim(share).await;
+                let _ = run.perform(shards.reclaim(share)).await;
             }
         });
     }

@@ -19,7 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_client::{Blobs, MutateError, QueryError, ShardError};
-use cairn_runtime::{Mutex, disk_sleep};
+use cairn_runtime::Mutex;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::id::{BlobId, DiskId, GroupId};
 use cairn_types::time::Timestamp;
 
@@ -174,10 +175,15 @@ impl<'a> Round<'a> {
 /// Raises the horizons and clears removed placement groups every `interval`, forever. A blob younger than `age` does
 /// not count as an orphan.
 pub(crate) async fn run(workers: &Workers, interval: Duration, age: Duration) {
+    let mut job = Job::new(
+        "collect orphans",
+        Interval::Pause(interval),
+        NoGroups,
+        DiskNeed::Awake,
+    );
     loop {
-        tokio::time::sleep(interval).await;
-        disk_sleep::until_awake().await;
-        if let Err(error) = raise_horizons(workers, age).await {
+        let mut run = job.due().await;
+        if let Err(error) = run.perform(raise_horizons(workers, age)).await {
             tracing::debug!(%error, "failed to raise the collection horizons");
         }
         if !may_collect(workers) {
@@ -185,7 +191,7 @@ pub(crate) async fn run(workers: &Workers, interval: Duration, age: Duration) {
         }
         let round = Round::begin(workers, age).await;
         for disk in &workers.topology.current().topology().disks {
-            if let Err(error) = round.clear_removed_groups(disk.id).await {
+            if let Err(error) = run.perform(round.clear_removed_groups(disk.id)).await {
                 tracing::debug!(%error, disk = %disk.id, "failed to collect the orphans of a disk");
             }
         }

@@ -18,6 +18,7 @@ use cairn_client::{
     Blobs, Changes, MetaClient, MutateError, QueryError, ShardClient, TopologyCache, WorkRecords,
 };
 use cairn_engine::{RecodeError, Recoded};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_runtime::{Backoff, Metrics, polling};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{BlobId, Epoch, GroupId};
@@ -124,33 +125,41 @@ impl Converter {
         Box::pin(async move {
             let mut fallback = Pass::default();
             let mut retiring = Pass::default();
-            let mut backoff = BACKOFF;
+            let mut stalls = BACKOFF;
             let mut has_maintenance = false;
-            let mut changes = Changes::new(&self.meta);
+            let interval = Interval::ScaledBeat(IDLE_INTERVAL);
+            let mut job = Job::new(
+                "convert objects",
+                interval,
+                Changes::new(&self.meta),
+                DiskNeed::None,
+            )
+            .at_once()
+            .with_retry_delay(IDLE_INTERVAL);
             loop {
+                let mut run = job.due().await;
                 let is_responsible = (self.is_responsible)(GroupId::ROOT);
                 if is_responsible && !has_maintenance {
                     has_maintenance = self.meta.has_maintenance().await.unwrap_or(false);
                 }
+                if !(is_responsible && has_maintenance) {
+                    run.stand_by();
+                    continue;
+                }
                 let started = self.now();
-                let result = if is_responsible && has_maintenance {
-                    self.run_round(&mut fallback, &mut retiring, &mut changes)
-                        .await
-                } else {
-                    Ok(RoundResult::Idle)
-                };
-                match result {
+                let round = self.run_round(&mut fallback, &mut retiring, job.groups());
+                match run.perform(round).await {
                     Ok(RoundResult::Worked) => {
-                        backoff.reset();
-                        self.rest(self.now().saturating_sub(started)).await;
+                        stalls.reset();
+                        self.pause_for_share(self.now().saturating_sub(started))
+                            .await;
+                        job.wait_next(Interval::NONE);
                     }
-                    Ok(RoundResult::Stalled) => tokio::time::sleep(backoff.next_delay()).await,
-                    Ok(RoundResult::Idle) => polling::pause(IDLE_INTERVAL).await,
+                    Ok(RoundResult::Stalled) => job.wait_next(Interval::Pause(stalls.next_delay())),
+                    Ok(RoundResult::Idle) => {}
                     Err(error) => {
                         // Elections cause these errors, and the metadata nodes report their own problems.
                         tracing::debug!(reason = &error as &dyn Error, "failed to convert blobs");
-                        changes.reset();
-                        tokio::time::sleep(IDLE_INTERVAL).await;
                     }
                 }
             }
@@ -336,7 +345,7 @@ impl Converter {
             |group: &PlacementGroup| is_source(group) && destinations.may_have_due(group);
         let mut next = Some(from);
         let mut deadline = None;
-        // The search for the next blob has its own time, so that the last blob ends the work without a rest.
+        // The search for the next blob has its own time, so that the last blob ends the work without a pause.
         let mut search_deadline = self.now() + ROUND_INTERVAL;
         while let Some(from) = next
             && self.now() < search_deadline
@@ -460,7 +469,7 @@ impl Converter {
     }
 
     /// Pauses until the time `worked` is the repair share of the whole time. Follows changes of the share.
-    async fn rest(&self, worked: Duration) {
+    async fn pause_for_share(&self, worked: Duration) {
         let started = self.now();
         loop {
             let share = self.topology.current().controls().repair_share_percent;

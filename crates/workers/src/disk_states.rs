@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use cairn_client::shards::DiskSummary;
 use cairn_client::topology::Layout;
-use cairn_runtime::{Mutex, polling};
+use cairn_runtime::Mutex;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::cluster::{DiskCondition, DiskHealth, StorageNode};
 use cairn_types::id::{DiskId, NodeId};
 use cairn_types::namespace::{MaintenanceMutation, RootMutation};
@@ -19,7 +20,6 @@ use futures::stream::FuturesUnordered;
 use tokio::sync::watch;
 
 use crate::coordinator::{StepError, Term};
-use crate::pause_for_beat;
 pub(crate) use absences::Absences;
 use reports::Verdict;
 pub(crate) use reports::{NodeReport, NodeReports};
@@ -201,16 +201,10 @@ fn usage(disk: &DiskSummary) -> (DiskId, DiskHealth, u64, u64) {
     (disk.disk, disk.health, disk.live_bytes, disk.damaged_cells)
 }
 
-/// Waits like [`pause_for_beat`], or until the disks change.
-pub(crate) async fn pause_until_change(
-    changes: &mut watch::Receiver<Option<Outline>>,
-    interval: Duration,
-    rest: Duration,
-) {
-    tokio::select! {
-        () = pause_for_beat(interval, rest) => {}
-        _ = changes.changed() => {}
-    }
+/// Waits until the disks change. Cancel safe.
+pub(crate) async fn until_change(changes: &mut watch::Receiver<Option<Outline>>) {
+    // The term owns the sender, and outlives its work.
+    let _ = changes.changed().await;
 }
 
 /// Keeps `term.disks` and the conditions in the topology up to date, forever.
@@ -233,7 +227,15 @@ async fn query_nodes(term: &Term<'_>) {
     let mut reports = NodeReports::default();
     let mut queries = FuturesUnordered::new();
     let mut pending = BTreeSet::new();
+    let mut job = Job::new(
+        "follow the states of disks",
+        Interval::Beat(QUERY_INTERVAL),
+        NoGroups,
+        DiskNeed::None,
+    )
+    .at_once();
     loop {
+        let _run = job.due().await;
         let layout = term.topology.current();
         for node in &layout.topology().nodes {
             if pending.insert(node.id) {
@@ -251,12 +253,9 @@ async fn query_nodes(term: &Term<'_>) {
         let layout = term.topology.current();
         let now = term.now();
         term.disks.update(&layout, &mut reports, term.absences, now);
-        let interval = if pending.is_empty() && term.disks.is_idle(now) {
-            IDLE_QUERY_INTERVAL
-        } else {
-            QUERY_INTERVAL
-        };
-        polling::beat(interval).await;
+        if pending.is_empty() && term.disks.is_idle(now) {
+            job.wait_next(Interval::Beat(IDLE_QUERY_INTERVAL));
+        }
     }
 }
 

@@ -55,7 +55,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::{Blobs, MetaClient, ShardClient, TopologyCache};
-use cairn_runtime::{Metrics, SharedClock, Tasks, polling, timer_now};
+use cairn_runtime::{Metrics, SharedClock, Tasks};
 use cairn_types::id::GroupId;
 
 pub use collect::Collector;
@@ -142,10 +142,4 @@ impl Workers {
             .filter(|group| (self.is_responsible)(*group))
             .collect()
     }
-}
-
-/// Waits for the next beat of `interval`, or for `rest` if that ends later. Cancel safe.
-fn pause_for_beat(interval: Duration, rest: Duration) -> tokio::time::Sleep {
-    let beat = polling::beat(interval).deadline();
-    tokio::time::sleep_until(beat.max(timer_now() + rest))
 }

@@ -19,12 +19,13 @@ use std::time::Duration;
 use cairn_census::filling;
 use cairn_census::reports::Obstacle;
 use cairn_client::topology::Layout;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::cluster::{DiskHealth, PlacementGroup};
 use cairn_types::id::{DiskId, Epoch};
 use cairn_types::namespace::{LARGE_TOPOLOGY_VERSION, MaintenanceMutation};
 
 use crate::coordinator::{StepError, Term};
-use crate::disk_states::pause_until_change;
+use crate::disk_states::until_change;
 use crate::repair::PAUSE_PER_SEARCH_TIME;
 use losses::Losses;
 pub(crate) use rebalancing::Rebalancer;
@@ -42,8 +43,15 @@ pub(crate) async fn run(term: &Term<'_>) {
     let mut losses = Losses::default();
     let mut marked_at = None;
     let mut leftovers_due = Duration::ZERO;
+    let mut job = Job::new(
+        "plan moves",
+        Interval::Beat(SEARCH_INTERVAL),
+        NoGroups,
+        DiskNeed::None,
+    )
+    .at_once();
     loop {
-        let mut rest = Duration::ZERO;
+        let mut run = job.due_or(until_change(&mut changes)).await;
         let round = async {
             if term.now() >= leftovers_due {
                 empty::lift_leftover_fences(term).await?;
@@ -60,16 +68,15 @@ pub(crate) async fn run(term: &Term<'_>) {
             mark_filled_groups(term, &mut marked_at).await?;
             rebalancer.run_round(term).await?;
             if term.topology.current().topology().epoch == epoch {
-                rest = term.since(started) * PAUSE_PER_SEARCH_TIME;
+                job.wait_at_least(term.since(started) * PAUSE_PER_SEARCH_TIME);
             }
             Ok::<(), StepError>(())
         };
-        if let Err(error) = round.await {
+        if let Err(error) = run.perform(round).await {
             tracing::debug!(%error, "failed to open a move");
             // The failed step may have left a fence behind.
             leftovers_due = Duration::ZERO;
         }
-        pause_until_change(&mut changes, SEARCH_INTERVAL, rest).await;
     }
 }
 

@@ -10,7 +10,7 @@ use cairn_census::planning::{
 use cairn_census::profiles;
 use cairn_client::topology::Layout;
 use cairn_client::{Changes, MetaClient, ShardClient, TopologyCache};
-use cairn_runtime::polling;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_types::cluster::Profile;
 use cairn_types::id::{DiskId, GroupId, PoolId};
 use futures::future::BoxFuture;
@@ -77,18 +77,29 @@ impl Planner {
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let mut history = RoundHistory::default();
-            let mut changes = Changes::new(&self.meta);
+            let interval = Interval::ScaledBeat(IDLE_INTERVAL);
+            let mut job = Job::new(
+                "plan the use of disks",
+                interval,
+                Changes::new(&self.meta),
+                DiskNeed::None,
+            )
+            .at_once();
             loop {
+                let mut run = job.due().await;
                 if !(self.is_responsible)(GroupId::ROOT) {
                     history = RoundHistory::default();
-                    polling::beat(PLANNING_INTERVAL).await;
+                    job.wait_next(Interval::Beat(PLANNING_INTERVAL));
+                    run.stand_by();
                     continue;
                 }
-                let may_be_outdated = changes.take(GroupId::ROOT);
-                match self.run_round(&mut history, may_be_outdated).await {
+                let may_be_outdated = job.groups().take(GroupId::ROOT);
+                match run
+                    .perform(self.run_round(&mut history, may_be_outdated))
+                    .await
+                {
                     Ok(RoundResult::Finished) => {
                         history.failed_rounds = 0;
-                        polling::pause(IDLE_INTERVAL).await;
                         continue;
                     }
                     Ok(RoundResult::Unfinished) => history.failed_rounds = 0,
@@ -100,9 +111,9 @@ impl Planner {
                         history.failed_rounds += 1;
                     }
                 }
-                changes.reset();
+                job.groups().reset();
                 // Not a beat, because the number of rounds measures for how long the disks have been stable.
-                tokio::time::sleep(PLANNING_INTERVAL).await;
+                job.wait_next(Interval::Pause(PLANNING_INTERVAL));
             }
         })
     }

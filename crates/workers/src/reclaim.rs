@@ -7,7 +7,8 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use cairn_client::{Changes, QueryError};
-use cairn_runtime::{Backoff, polling};
+use cairn_runtime::Backoff;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::data::FreedBlob;
 
@@ -51,26 +52,38 @@ struct FreedListCursor {
 pub(crate) async fn run(workers: &Workers, interval: Duration) {
     let mut remover = ShardRemover::new(workers.clock.clone());
     let mut cursors: HashMap<GroupId, FreedListCursor> = HashMap::new();
-    let mut changes = Changes::new(&workers.meta);
+    let mut job = Job::new(
+        "remove deleted data",
+        Interval::Beat(interval),
+        Changes::new(&workers.meta),
+        DiskNeed::None,
+    )
+    .at_once();
     loop {
+        let mut run = job.due().await;
         let mut pause = interval;
         let groups = workers.responsibilities();
         cursors.retain(|group, _| groups.contains(group));
         for group in groups {
             let cursor = cursors.entry(group).or_default();
-            if !changes.take(group) && cursor.is_empty {
+            if !job.groups().take(group) && cursor.is_empty {
                 continue;
             }
             cursor.is_empty = false;
-            match run_round(workers, &mut remover, cursor, group).await {
+            match run
+                .perform(run_round(workers, &mut remover, cursor, group))
+                .await
+            {
                 Ok(longest) => pause = pause.min(longest),
                 Err(error) => tracing::debug!(%error, %group, "failed to reclaim freed blobs"),
             }
         }
         let has_more = remover.catch_up(workers).await;
-        if !has_more && !pause.is_zero() {
-            polling::beat(pause).await;
-        }
+        job.wait_next(if has_more || pause.is_zero() {
+            Interval::NONE
+        } else {
+            Interval::Beat(pause)
+        });
     }
 }
 

@@ -8,7 +8,8 @@ use std::time::Duration;
 use cairn_client::{
     Blobs, Buckets, MetaClient, MutateError, QueryError, Schedule, TopologyCache, Uploads,
 };
-use cairn_runtime::{Metrics, disk_sleep};
+use cairn_runtime::Metrics;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{ListUploads, ListedUpload, UploadKey};
@@ -57,9 +58,14 @@ impl UploadExpiry {
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let interval = (self.abort_after / 4).clamp(SEARCH_INTERVALS.0, SEARCH_INTERVALS.1);
+            let mut job = Job::new(
+                "abort forgotten uploads",
+                Interval::Pause(interval),
+                NoGroups,
+                DiskNeed::KeptAwake,
+            );
             loop {
-                tokio::time::sleep(interval).await;
-                if let Err(error) = disk_sleep::when_awake(Box::pin(self.search())).await {
+                if let Err(error) = job.run(self.search()).await {
                     tracing::debug!(%error, "failed to search for forgotten uploads");
                 }
             }

@@ -17,7 +17,8 @@ use anyhow::{Context, Result};
 use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
 use cairn_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_meta::BackupStore;
-use cairn_runtime::{disk_sleep, polling};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::polling;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{Control, MaintenanceMutation, QUIET_VERSION};
 use cairn_workers::IsResponsible;
@@ -154,20 +155,30 @@ impl Place {
         let clock = connection.meta.clock();
         let mut seen = None;
         let mut due = Duration::ZERO;
+        let mut job = Job::new(
+            "confirm the use of shared places",
+            Interval::ScaledBeat(LEADER_INTERVAL),
+            NoGroups,
+            DiskNeed::Awake,
+        )
+        .at_once();
         loop {
-            disk_sleep::until_awake().await;
-            let is_quiet = is_responsible(GroupId::ROOT).then(|| self.is_paused());
-            if let Some(is_quiet) = is_quiet
-                && (seen != Some(is_quiet) || clock.monotonic() >= due)
-            {
-                // The status has the obstacles, and the users of the place report its failures.
-                if let Err(error) = self.refusal(Access::Watch).await {
-                    tracing::debug!(%error, place = self.location, "failed to confirm a mark");
-                }
-                due = clock.monotonic() + polling::scaled(CHECK_INTERVAL);
+            let mut run = job.due().await;
+            if !is_responsible(GroupId::ROOT) {
+                seen = None;
+                run.stand_by();
+                continue;
             }
-            seen = is_quiet;
-            polling::pause(LEADER_INTERVAL).await;
+            let is_quiet = self.is_paused();
+            if seen.replace(is_quiet) == Some(is_quiet) && clock.monotonic() < due {
+                run.skip();
+                continue;
+            }
+            // The status has the obstacles, and the users of the place report its failures.
+            if let Err(error) = run.perform(self.refusal(Access::Watch)).await {
+                tracing::debug!(%error, place = self.location, "failed to confirm a mark");
+            }
+            due = clock.monotonic() + polling::scaled(CHECK_INTERVAL);
         }
     }
 

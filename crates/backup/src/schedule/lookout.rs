@@ -9,6 +9,7 @@ use cairn_admin_api::Medium;
 use cairn_admin_api::status::FullBackup;
 use cairn_admin_api::units::Time;
 use cairn_crypto::KeyId;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::{error_chain, polling, threads};
 use tokio::sync::{Mutex, watch};
 
@@ -184,7 +185,15 @@ impl Lookout {
 
     /// Looks at the place periodically and for each operator's command, forever.
     pub(crate) async fn keep_looking(&self) {
+        let interval = Interval::Pause(polling::scaled(LOOK_INTERVAL));
+        let mut job =
+            Job::new("check the backup place", interval, NoGroups, DiskNeed::None).at_once();
         loop {
+            let command = async {
+                self.tickets_when(|tickets| tickets.requested > tickets.served)
+                    .await;
+            };
+            let mut run = job.due_or(command).await;
             let Tickets { requested, served } = *self.tickets.borrow();
             self.look(if requested > served {
                 Depth::Cheap
@@ -194,9 +203,9 @@ impl Lookout {
             .await;
             self.tickets
                 .send_modify(|tickets| tickets.served = requested);
-            let pause = polling::scaled(LOOK_INTERVAL);
-            let next = self.tickets_when(|tickets| tickets.requested > requested);
-            drop(tokio::time::timeout(pause, next).await);
+            if let Verdict::Unreachable(error) = &self.memory.lock().await.verdict {
+                run.fail(error);
+            }
         }
     }
 

@@ -11,7 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_client::reports::WriteHealth;
 use cairn_client::{Blobs, MutateError, QueryError};
-use cairn_runtime::{Metrics, disk_sleep, error_chain, random};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::{Metrics, error_chain, random};
 use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::{Refusal, WRITE_PROBE_VERSION};
 use cairn_types::object::Extent;
@@ -111,7 +112,7 @@ impl WriteProbe {
         }
     }
 
-    /// Probes now and then periodically, until the future is dropped. Pauses while the disks rest. The data groups
+    /// Probes now and then periodically, until the future is dropped. Pauses while the disks sleep. The data groups
     /// take turns, but all of them are probed at first, and after a failure of a probe or of a client's write.
     ///
     /// A failure is published once it has lasted for `Config::disk_timeout`, because the write of a client waits
@@ -121,8 +122,20 @@ impl WriteProbe {
             let shared = &self.observed.shared;
             let mut failing_since = None;
             let mut scope = Scope::All;
+            let mut has_passed = false;
+            let interval = Interval::Pause(RETRY_INTERVAL + PROBE_INTERVAL);
+            let mut job = Job::new("probe writes", interval, NoGroups, DiskNeed::Awake).at_once();
             loop {
-                disk_sleep::until_awake().await;
+                let mut is_routine = has_passed;
+                let suspicion = async {
+                    sleep(RETRY_INTERVAL).await;
+                    if has_passed {
+                        shared.write_failed.notified().await;
+                    }
+                    is_routine = false;
+                };
+                let mut run = job.due_or(suspicion).await;
+                scope = if is_routine { scope.next() } else { Scope::All };
                 if *self.health.borrow() == WriteHealth::Unsuspected {
                     self.publish(WriteHealth::Probing);
                 }
@@ -144,11 +157,10 @@ impl WriteProbe {
                     }
                     Err(_) | Ok(_) => WriteHealth::Unsuspected,
                 });
-                sleep(RETRY_INTERVAL).await;
-                let write_failed = shared.write_failed.notified();
-                let is_routine = matches!(result, Ok(Outcome::Passed))
-                    && timeout(PROBE_INTERVAL, write_failed).await.is_err();
-                scope = if is_routine { scope.next() } else { Scope::All };
+                if let Err(error) = &result {
+                    run.fail(error_chain(error));
+                }
+                has_passed = matches!(result, Ok(Outcome::Passed));
             }
         })
     }

@@ -24,7 +24,7 @@ use crate::request_body::RequestBody;
 use crate::response_body::ResponseBody;
 
 /// Maximum number of long polls that wait at a metadata node. Each occupies a stream of a connection that all
-/// requests share. Further ones sleep for `POLL_INTERVAL` instead.
+/// requests share. Further ones wait for `POLL_INTERVAL` instead.
 const WATCHES_MAX: usize = 128;
 
 /// Maximum number of these long polls of one user.

@@ -12,11 +12,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use cairn_client::{Buckets, Changes, MetaClient, QueryError, Quotas};
+use cairn_client::{Buckets, MetaClient, QueryError, Quotas, RootGroup};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_runtime::phases::{self, Phase};
-use cairn_runtime::{Metrics, Tasks, polling};
+use cairn_runtime::{Metrics, Tasks};
 use cairn_types::account::CanonicalId;
-use cairn_types::id::{BucketId, Epoch, GroupId};
+use cairn_types::id::{BucketId, Epoch};
 use cairn_types::namespace::IDENTITY_VERSION;
 use cairn_types::namespace::quota::OwnerQuotas;
 use cairn_types::settings::Quota;
@@ -98,14 +99,17 @@ impl RateLimiter {
         let shared = Arc::clone(&self.shared);
         tasks.spawn_essential("watch quotas", async move {
             let quotas = Quotas::new(Buckets::new(shared.meta.clone()));
-            let mut changes = Changes::new(&shared.meta);
+            let mut job = Job::new(
+                "refresh quotas",
+                Interval::Beat(REFRESH_INTERVAL),
+                RootGroup::new(&shared.meta),
+                DiskNeed::None,
+            )
+            .at_once();
             loop {
-                changes.wait(GroupId::ROOT).await;
-                if let Err(error) = shared.refresh(&quotas).await {
+                if let Err(error) = job.run(shared.refresh(&quotas)).await {
                     tracing::debug!(%error, "failed to refresh the quotas of accounts");
-                    changes.reset();
                 }
-                polling::beat(REFRESH_INTERVAL).await;
             }
         });
     }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use cairn_runtime::{millis, polling};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::millis;
 use http::{HeaderValue, StatusCode};
 use serde_json::{Value, json};
 
@@ -52,8 +53,16 @@ impl Vault {
         let mut known = None;
         let mut lease = Lease::Unknown;
         let mut due = Duration::ZERO;
+        let mut job = Job::new(
+            "renew the token for Vault",
+            Interval::ScaledBeat(FILE_INTERVAL),
+            NoGroups,
+            DiskNeed::None,
+        )
+        .at_once();
         loop {
-            if let Ok(token) = self.token().await {
+            let mut run = job.due().await;
+            if let Ok(token) = run.perform(self.token()).await {
                 if known.as_ref() != Some(&token) {
                     lease = Lease::Unknown;
                     due = Duration::ZERO;
@@ -69,7 +78,6 @@ impl Vault {
             } else {
                 report(Some(TokenTrouble::Unreadable));
             }
-            polling::pause(FILE_INTERVAL).await;
         }
     }
 

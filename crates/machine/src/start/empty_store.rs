@@ -7,7 +7,8 @@ use std::time::Duration;
 use anyhow::Result;
 use cairn_backup::points::has_other_server;
 use cairn_client::{Buckets, MetaClient, WorkRecords};
-use cairn_runtime::{polling, threads};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::threads;
 use cairn_types::id::ClusterId;
 
 use super::Plan;
@@ -46,8 +47,18 @@ pub(super) async fn warn(plan: &Plan, roles: &Roles, is_new: bool) -> Result<()>
     roles
         .consumer_tasks
         .spawn("await the first object", async move {
-            while !end_if_used(&meta).await {
-                polling::pause(COUNT_INTERVAL).await;
+            let mut job = Job::new(
+                "await the first object",
+                Interval::ScaledBeat(COUNT_INTERVAL),
+                NoGroups,
+                DiskNeed::None,
+            )
+            .at_once();
+            loop {
+                let _run = job.due().await;
+                if end_if_used(&meta).await {
+                    break;
+                }
             }
             status.send_modify(|status| status.other_store = None);
         });

@@ -7,7 +7,7 @@ use cairn_admin_api::status::ServerStatus;
 use cairn_census::planning::{ensure_pool, extend_pool};
 use cairn_erasure::placement::default_profile;
 use cairn_process::nodes::disks::RegisteredStorage;
-use cairn_runtime::polling;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::cluster::Profile;
 use cairn_types::id::DiskId;
 use tokio::sync::watch;
@@ -46,14 +46,19 @@ impl PoolKeeper {
     /// Registers changes of the disks, and adapts the write pool to them. Runs forever.
     pub(crate) async fn run(mut self) {
         let mut known = self.staying_disks();
+        let mut job = Job::new(
+            "follow changes of disks",
+            Interval::Beat(ROUND_INTERVAL),
+            NoGroups,
+            DiskNeed::None,
+        )
+        .with_retry_delay(20 * ROUND_INTERVAL);
         loop {
-            polling::beat(ROUND_INTERVAL).await;
-            if let Err(error) = self.run_round(&mut known).await {
+            if let Err(error) = job.run(self.run_round(&mut known)).await {
                 tracing::warn!(
                     error = format!("{error:#}"),
                     "failed to follow a change of the disks"
                 );
-                tokio::time::sleep(20 * ROUND_INTERVAL).await;
             }
         }
     }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use cairn_rpc::bytes::from_u128;
+use cairn_runtime::jobs::{DiskNeed, Job, NoGroups};
 use cairn_runtime::random;
 use cairn_schema::decode_command;
 use cairn_types::namespace::{DataMutation, Mutation};
@@ -13,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::coverage::Coverage;
 use super::cut::{Cut, catch_up, take_cut};
 use super::files::{Folder, MESSAGE_LEN};
-use super::{Backup, BackupError, BackupProgress, await_poll};
+use super::{Backup, BackupError, BackupProgress, poll_interval};
 use crate::consensus::{Entry, Proposal};
 use crate::group::Group;
 use crate::growth::founding_position;
@@ -60,8 +61,16 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
     let mut due = clock.monotonic();
     let mut seen_request = 0;
     let mut backoff = shipper.backup.backoff(shipper.backup.config.interval);
+    // The last segment before a sleep of the disks is written when the sleep has begun.
+    let mut job = Job::new(
+        "back up metadata changes",
+        poll_interval(&shipper.node),
+        NoGroups,
+        DiskNeed::None,
+    );
     loop {
-        await_poll(&shipper.node).await;
+        job.wait_next(poll_interval(&shipper.node));
+        let mut run = job.due().await;
         let flushes = std::mem::take(&mut *shipper.backup.flushes.lock());
         let is_leader = shipper.node.term_as_root_leader().is_some();
         if is_leader != was_leader {
@@ -72,6 +81,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         if shipper.backup.config.store.is_paused() {
             shipper.backup.update(|now| now.status.log_error.clear());
             due = clock.monotonic();
+            run.stand_by();
             continue;
         }
         let status = shipper.backup.progress().status.clone();
@@ -80,6 +90,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
             status.requested_ms != seen_request || (!had_failed && shipper.has_backlog());
         let is_routine = !is_early && flushes.is_empty();
         if clock.monotonic() < due && is_routine {
+            run.skip();
             continue;
         }
         seen_request = status.requested_ms;
@@ -93,6 +104,9 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         // The loss of the leadership is no failure of the backup.
         if is_leader == shipper.node.term_as_root_leader().is_some() {
             let error = shipper.backup.report("log", &result, had_failed);
+            if let Err(error) = &result {
+                run.fail(cairn_runtime::error_chain(error));
+            }
             shipper.backup.update(|now| now.status.log_error = error);
         }
     }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_rpc::bytes::from_u128;
-use cairn_runtime::disk_sleep;
+use cairn_runtime::error_chain;
+use cairn_runtime::jobs::{DiskNeed, Job, NoGroups};
 use cairn_types::id::{GroupId, NodeId};
 use futures::future::join_all;
 
@@ -13,13 +14,13 @@ use super::cut::{catch_up, take_cut};
 use super::files::{self, Folder, MESSAGE_LEN};
 use super::replay::{Replay, TRIAL_DIRECTORY};
 use super::{
-    Backup, BackupError, PEER_INTERVAL, POLL_INTERVAL, await_poll, millis, retention, status_of,
+    Backup, BackupError, PEER_INTERVAL, POLL_INTERVAL, millis, poll_interval, retention, status_of,
 };
 use crate::group::Group;
 use crate::node::Node;
 use crate::salvage::Scratch;
 use crate::service::messages::Stored;
-use crate::service::{BackupRows, BackupSnapshot, BackupTables};
+use crate::service::{BackupRows, BackupSnapshot, BackupStatus, BackupTables};
 use crate::state::{self, SnapshotBatch};
 
 /// Interval at which the newest snapshot is looked up again, in case somebody has deleted it.
@@ -56,19 +57,28 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         backup: Arc::clone(&backup),
         rejected: None,
     };
+    let mut job = Job::new(
+        "back up metadata snapshots",
+        poll_interval(&snapshotter.node),
+        NoGroups,
+        DiskNeed::KeptAwake,
+    );
     loop {
-        await_poll(&snapshotter.node).await;
+        job.wait_next(poll_interval(&snapshotter.node));
+        let mut run = job.due().await;
         let (stream, is_snapshot_requested, status) = {
             let mut progress = backup.progress();
             let stream = progress
                 .unbroken_from
                 .map(|cut| (progress.stream_number, cut));
             let is_requested = progress.status.requested_ms > progress.status.served_ms;
+            if stream.is_none() || config.store.is_paused() {
+                run.stand_by();
+                continue;
+            }
             // The trial restore for a request must include the changes before the request.
-            if stream.is_none()
-                || config.store.is_paused()
-                || (is_requested && progress.shipped_ms < progress.status.requested_ms)
-            {
+            if is_requested && progress.shipped_ms < progress.status.requested_ms {
+                run.skip();
                 continue;
             }
             let is_snapshot_requested = std::mem::take(&mut progress.is_snapshot_requested);
@@ -80,41 +90,49 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
             due = Duration::ZERO;
         }
         if stream == seen_stream && !is_requested && clock.monotonic() < due {
+            run.skip();
             continue;
         }
         seen_stream = stream;
         let node = Arc::clone(&snapshotter.node);
-        let round = Box::pin(snapshotter.round(is_snapshot_requested, is_requested));
+        let round = snapshotter.round(is_snapshot_requested, is_requested);
         let result = tokio::select! {
-            result = disk_sleep::when_awake(round) => Some(result),
+            result = run.perform(round) => Some(result),
             () = until_folder_changes(&backup, &node, status.place) => None,
         };
         // The present writer repeats what is missing, and reports the result.
         let Some(result) = result.filter(|_| backup.is_writer()) else {
             backup.update(|progress| progress.status.activity.clear());
+            run.stand_by();
             continue;
         };
         is_retry_costly = result.is_err() && !backup.progress().status.activity.is_empty();
-        let error = backup.report("snapshot", &result, !status.snapshot_error.is_empty());
-        backup.update(|progress| {
-            if is_requested {
-                progress.status.served_ms = status.requested_ms;
-                progress.status.served_error.clone_from(&error);
-            }
-            progress.status.snapshot_error = error;
-            if !progress.status.activity.is_empty() {
-                // The size is from before the old files were deleted.
-                progress.upkeep.content_bytes = 0;
-            }
-            progress.status.activity.clear();
-        });
-        if result.is_ok() {
+        finish_round(&backup, &status, &result);
+        if let Err(error) = &result {
+            run.fail(error_chain(error));
+            due = clock.monotonic() + backoff.next_delay();
+        } else {
             due = clock.monotonic() + LOOK_UP_INTERVAL.min(config.snapshot_interval / 4);
             backoff.reset();
-        } else {
-            due = clock.monotonic() + backoff.next_delay();
         }
     }
+}
+
+/// Publishes the result of a round that began with `status`.
+fn finish_round(backup: &Backup, status: &BackupStatus, result: &Result<(), BackupError>) {
+    let error = backup.report("snapshot", result, !status.snapshot_error.is_empty());
+    backup.update(|progress| {
+        if status.requested_ms > status.served_ms {
+            progress.status.served_ms = status.requested_ms;
+            progress.status.served_error.clone_from(&error);
+        }
+        progress.status.snapshot_error = error;
+        if !progress.status.activity.is_empty() {
+            // The size is from before the old files were deleted.
+            progress.upkeep.content_bytes = 0;
+        }
+        progress.status.activity.clear();
+    });
 }
 
 /// Waits until the marker of the place is no longer `place`, so that the files written so far may be gone,

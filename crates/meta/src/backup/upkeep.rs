@@ -5,7 +5,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::{disk_sleep, polling};
+use cairn_runtime::disk_sleep;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 
 use super::{Backup, DISK_RETRY_INTERVAL};
 
@@ -48,18 +49,29 @@ pub(super) async fn run(backup: Arc<Backup>) {
     let Some(disks) = backup.config.store.disks() else {
         return;
     };
-    let mut backoff = backup.backoff(RETRY_INTERVAL);
+    let mut job = Job::new(
+        "check the backup on the disks",
+        Interval::Beat(DISK_RETRY_INTERVAL),
+        NoGroups,
+        DiskNeed::KeptAwake,
+    )
+    .with_backoff(backup.backoff(RETRY_INTERVAL));
     loop {
-        polling::beat(DISK_RETRY_INTERVAL).await;
+        let mut run = job.due().await;
         let (has_stream, is_awaited) = {
             let progress = backup.progress();
             let is_awaited = progress.upkeep.topology_epoch < progress.shipped.topology_epoch;
             (progress.unbroken_from.is_some(), is_awaited)
         };
-        if !has_stream || !(is_awaited || disks.is_due()) {
+        if !has_stream {
+            run.stand_by();
             continue;
         }
-        let result = disk_sleep::when_awake(disks.run()).await;
+        if !(is_awaited || disks.is_due()) {
+            run.skip();
+            continue;
+        }
+        let result = run.perform(disks.run()).await;
         backup.update(|progress| {
             progress.is_look_up_due = true;
             if let Ok(report) = &result {
@@ -76,9 +88,7 @@ pub(super) async fn run(backup: Arc<Backup>) {
         if let Err(error) = result {
             // The lookup of the snapshot meets the same obstacle, and reports it.
             tracing::debug!(%error, "failed to check the backup on the disks");
-            tokio::time::sleep(backoff.next_delay()).await;
-        } else {
-            backoff.reset();
+            run.fail(cairn_runtime::error_chain(&error));
         }
     }
 }

@@ -79,7 +79,7 @@ impl VerifyError {
     }
 }
 
-/// Function that is called with the length of each read, and may sleep. An error ends the verification.
+/// Function that is called with the length of each read, and may block. An error ends the verification.
 pub(super) type Pace<'a> = &'a mut dyn FnMut(u64) -> io::Result<()>;
 
 /// Open file with the length that it had when it was opened.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use cairn_rpc::identity::Role;
 use cairn_rpc::proto::meta::ProcessReport;
-use cairn_runtime::polling;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::id::NodeId;
 
 use crate::node::Node;
@@ -69,8 +69,14 @@ struct Checks {
 
 /// Keeps the table of a node up to date. Runs forever.
 pub(crate) async fn run(node: Arc<Node>) {
+    let mut job = Job::new(
+        "check reports of processes",
+        Interval::Beat(CHECK_INTERVAL),
+        NoGroups,
+        DiskNeed::None,
+    );
     loop {
-        polling::beat(CHECK_INTERVAL).await;
+        let _run = job.due().await;
         let term = node.term_as_root_leader();
         node.processes().check(node.clock().monotonic(), term);
     }

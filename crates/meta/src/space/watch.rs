@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::{Metrics, Mutex, Tasks, disk_sleep, error_chain, polling, threads};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::{Metrics, Mutex, Tasks, error_chain, threads};
 
 use super::reclaim::reclaim;
 use super::sweep::Sweeper;
@@ -33,6 +34,12 @@ async fn measure_forever(node: Arc<Node>, metrics: Metrics) {
     let label = node.id().to_string();
     let mut was_full = false;
     let mut was_crowded = false;
+    let mut job = Job::new(
+        "measure the metadata",
+        Interval::Beat(MEASURE_INTERVAL),
+        NoGroups,
+        DiskNeed::Awake,
+    );
     loop {
         let disk = node.space().status();
         let rows = disk.rows.unwrap_or_default();
@@ -59,15 +66,15 @@ async fn measure_forever(node: Arc<Node>, metrics: Metrics) {
             was_crowded = rows.is_crowded;
             log_crowding(&disk.directory, &rows);
         }
-        polling::beat(MEASURE_INTERVAL).await;
-        disk_sleep::until_awake().await;
-        let measuring = on_database(&node, |database| {
+        let mut run = job.due().await;
+        let measure = |database: &Database| {
             database.space().set_usage(database.usage()?);
             database.space().measure();
             database.space().adjust_ballast();
             Ok(())
-        });
-        if let Err(error) = measuring.await {
+        };
+        if let Err(error) = on_database(&node, measure).await {
+            run.fail(error_chain(&error));
             tracing::warn!(
                 error = error_chain(&error),
                 "failed to measure the metadata"
@@ -139,14 +146,15 @@ fn log_memory_change(memory: &DiskStatus) {
 
 async fn reclaim_forever(node: Arc<Node>) {
     let sweeper = Arc::new(Mutex::new(Sweeper::new(Arc::clone(node.clock()))));
-    let mut pause = RECLAIM_INTERVAL;
+    let mut job = Job::new(
+        "compact the metadata",
+        Interval::Beat(RECLAIM_INTERVAL),
+        NoGroups,
+        DiskNeed::Awake,
+    )
+    .with_retry_delay(MAX_RECLAIM_INTERVAL);
     loop {
-        if pause == RECLAIM_INTERVAL {
-            polling::beat(pause).await;
-        } else {
-            tokio::time::sleep(pause).await;
-        }
-        disk_sleep::until_awake().await;
+        let mut run = job.due().await;
         let started = node.clock().monotonic();
         let log_len = node
             .groups()
@@ -159,21 +167,19 @@ async fn reclaim_forever(node: Arc<Node>) {
             reclaim(database, log_len)?;
             sweeper.lock().step(database)
         };
-        pause = match on_database(&node, work).await {
-            // Pauses for as long as the work took, so that requests get their share of disk and CPU.
-            Ok(()) => node
-                .clock()
-                .monotonic()
-                .saturating_sub(started)
-                .clamp(RECLAIM_INTERVAL, MAX_RECLAIM_INTERVAL),
-            Err(error) => {
-                tracing::warn!(
-                    error = error_chain(&error),
-                    "failed to free space on the metadata disk"
-                );
-                MAX_RECLAIM_INTERVAL
-            }
-        };
+        if let Err(error) = on_database(&node, work).await {
+            run.fail(error_chain(&error));
+            tracing::warn!(
+                error = error_chain(&error),
+                "failed to free space on the metadata disk"
+            );
+            continue;
+        }
+        // Pauses for as long as the work took, so that requests get their share of disk and CPU.
+        let duration = node.clock().monotonic().saturating_sub(started);
+        if duration > RECLAIM_INTERVAL {
+            job.wait_next(Interval::Pause(duration.min(MAX_RECLAIM_INTERVAL)));
+        }
     }
 }
 

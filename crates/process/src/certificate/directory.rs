@@ -10,7 +10,8 @@ use anyhow::{Context, Result, bail, ensure};
 use cairn_client::reports::ReportedCertificate;
 use cairn_gateway::{Certificate, Tls};
 use cairn_rpc::tls::Validity;
-use cairn_runtime::{SystemClock, Tasks, polling};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::{SystemClock, Tasks};
 use cairn_status::inspect::SelfChecks;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -72,14 +73,16 @@ pub(crate) async fn load(directory: &Path, checks: &SelfChecks, tasks: &Tasks) -
     let checks = checks.clone();
     tasks.spawn("watch certificates of websites", async move {
         let mut problem = None;
+        let mut job = Job::new(
+            "reload certificates of websites",
+            Interval::ScaledBeat(SCAN_INTERVAL),
+            NoGroups,
+            DiskNeed::None,
+        );
         loop {
             checks.set_website_certificates(in_use(&folders), SystemClock::shared().now());
-            polling::pause(SCAN_INTERVAL).await;
-            warn_once(
-                &directory,
-                scan(&directory, &mut folders, &served).await,
-                &mut problem,
-            );
+            let scanned = job.run(scan(&directory, &mut folders, &served)).await;
+            warn_once(&directory, scanned, &mut problem);
         }
     });
     Ok(tls)

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::{Tasks, text, threads};
 use cairn_status::inspect::SelfChecks;
 
@@ -60,13 +61,15 @@ impl<const N: usize> PemFiles<N> {
         tasks.spawn("watch certificate", async move {
             let mut previous = Ok(self.loaded.clone());
             let mut checks = 0_u32;
-            loop {
-                tokio::time::sleep(CHECK_INTERVAL).await;
+let mut job = Job::new("reload certificates", Interval::Pause(CHECK_INTERVAL), NoGroups, DiskNeed::None);
+loop {
+let mut run = job.due().await;
                 let found = read_bytes(&self.paths).await;
                 let found = found.map_err(|error| format!("{error:#}"));
                 if found != previous {
                     previous = found;
                     checks = 1;
+run.skip();
                     continue;
                 }
                 checks = checks.saturating_add(1);
@@ -78,7 +81,7 @@ impl<const N: usize> PemFiles<N> {
                     }),
                     Err(unreadable) => Err(anyhow!(unreadable)),
                 };
-                match loaded {
+match loaded.inspect_err(|error| run.fail(error)) {
                     Ok(()) => results.set_obstacle(settings, None),
                     Err(error) if checks == CHECKS_BEFORE_WARNING => {
                         tracing::warn!(

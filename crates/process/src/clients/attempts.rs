@@ -25,7 +25,7 @@ impl Default for Attempts {
 }
 
 impl Attempts {
-    /// Counts a failed attempt, and sleeps until the next one: for at most about a second.
+    /// Counts a failed attempt, and waits until the next one: for at most about a second.
     pub async fn wait(&mut self) {
         self.count += 1;
         tokio::time::sleep(self.backoff.next_delay()).await;

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use cairn_admin_api::status::ServerStatus;
 use cairn_config::{Config, Environment, RootKeys};
-use cairn_runtime::{disk_sleep, polling, threads};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::threads;
 use cairn_status::inspect::SelfChecks;
 use rustix::fs::StatVfsMountFlags;
 use tokio::sync::watch;
@@ -55,20 +56,29 @@ impl KeyFiles {
         server: Option<watch::Sender<ServerStatus>>,
         checks: SelfChecks,
     ) {
+        let mut job = Job::new(
+            "check the modes of key files",
+            Interval::ScaledBeat(CHECK_INTERVAL),
+            NoGroups,
+            DiskNeed::Awake,
+        )
+        .at_once();
         loop {
-            disk_sleep::until_awake().await;
+            let _run = job.due().await;
             let mut files = self.clone();
             if let Some(server) = &server {
                 let status = server.borrow();
-                let present = status.directories.iter().filter(|one| one.is_present);
-                files
-                    .paths
-                    .extend(present.map(|one| Path::new(&one.path).join(master_key::FILE)));
+                let present = status
+                    .directories
+                    .iter()
+                    .filter(|directory| directory.is_present);
+                files.paths.extend(
+                    present.map(|directory| Path::new(&directory.path).join(master_key::FILE)),
+                );
             }
             if let Ok(readable) = threads::spawn_blocking(move || files.readable()).await {
                 checks.set_readable_key_files(readable);
             }
-            polling::pause(CHECK_INTERVAL).await;
         }
     }
 

@@ -7,8 +7,9 @@ use anyhow::Result;
 use cairn_access_admin::AccessAdmin;
 use cairn_config::Config;
 use cairn_config::toml_file::LEN_MAX;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::metrics::Gauge;
-use cairn_runtime::{Metrics, SharedClock, Tasks, polling, random, text, threads};
+use cairn_runtime::{Metrics, SharedClock, Tasks, random, text, threads};
 use cairn_s3::dialect::Dialect;
 
 use super::{apply_plan, check_plan, log_warnings};
@@ -74,29 +75,42 @@ impl WatchedFile {
     /// Keeps applying the file until the future is dropped. Logs each error once.
     async fn run(self) {
         let mut last: Option<Application> = None;
+        let mut job = Job::new(
+            "apply the provisioning file",
+            Interval::ScaledBeat(CHECK_INTERVAL),
+            NoGroups,
+            DiskNeed::None,
+        )
+        .at_once();
         loop {
+            let mut run = job.due().await;
             let content = self.read_content().await;
             if last
                 .as_ref()
-                .is_none_or(|last| self.is_due(last, content.as_ref()))
+                .is_some_and(|last| !self.is_due(last, content.as_ref()))
             {
-                let error = self.apply().await.err().map(|error| format!("{error:#}"));
-                self.failed.set(i64::from(error.is_some()));
-                let is_repeated =
-                    last.is_some_and(|last| last.content == content && last.error == error);
-                let file = self.path.display();
-                match &error {
-                    None => tracing::info!(%file, "applied the provisioning file"),
-                    Some(_) if is_repeated => {}
-                    Some(error) => tracing::error!(%error, "failed to apply the provisioning file"),
-                }
-                last = Some(Application {
-                    content,
-                    ended_at: self.clock.monotonic(),
-                    error,
-                });
+                run.skip();
+                continue;
             }
-            polling::pause(CHECK_INTERVAL).await;
+            let error = run
+                .perform(self.apply())
+                .await
+                .err()
+                .map(|error| format!("{error:#}"));
+            self.failed.set(i64::from(error.is_some()));
+            let is_repeated =
+                last.is_some_and(|last| last.content == content && last.error == error);
+            let file = self.path.display();
+            match &error {
+                None => tracing::info!(%file, "applied the provisioning file"),
+                Some(_) if is_repeated => {}
+                Some(error) => tracing::error!(%error, "failed to apply the provisioning file"),
+            }
+            last = Some(Application {
+                content,
+                ended_at: self.clock.monotonic(),
+                error,
+            });
         }
     }
 

@@ -14,7 +14,7 @@ use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::Role;
 use cairn_rpc::socket::Dialer;
 use cairn_rpc::tls::NodeName;
-use cairn_runtime::polling;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::id::{ClusterId, GroupId, NodeId};
 use futures::future::join_all;
 
@@ -237,14 +237,21 @@ impl Rediscovery {
         let first = self.members.identify(&self.dialer, None).await;
         let mut restored_ms = first.map_or(0, |first| last_restore_ms(&first, self.cluster));
         let mut rounds: u64 = 0;
+        let mut job = Job::new(
+            "seek metadata nodes",
+            Interval::Beat(CHECK_INTERVAL),
+            NoGroups,
+            DiskNeed::None,
+        );
         loop {
-            polling::beat(CHECK_INTERVAL).await;
+            let mut run = job.due().await;
             if self.unknown_leader().is_none() && self.client.unanswered_for() < SILENCE_TIMEOUT {
                 rounds = 0;
+                run.stand_by();
                 continue;
             }
             rounds += 1;
-            match self.members.identify(&self.dialer, None).await {
+            match run.perform(self.members.identify(&self.dialer, None)).await {
                 Ok(mut responses) => {
                     restored_ms = restored_ms.max(last_restore_ms(&responses, self.cluster));
                     disregard_before_restore(&mut responses, self.cluster, restored_ms);

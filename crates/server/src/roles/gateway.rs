@@ -24,7 +24,8 @@ use cairn_process::system::signals::Signals;
 use cairn_process::system::{shutdown, sockets};
 use cairn_provisioning::WatchedFile;
 use cairn_rpc::identity::{CallerIdentity, Role};
-use cairn_runtime::{Tasks, polling, random};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::{Tasks, random};
 use cairn_types::id::NodeId;
 
 use super::members::MemberFiles;
@@ -273,7 +274,11 @@ impl ConnectionLimit {
     /// Adjusts the limit whenever the number of connections to other roles changes. Runs forever.
     async fn follow(self, clients: Clients) {
         let mut last_count = INITIAL_ROLE_CONNECTIONS;
+        let interval = Interval::Beat(registration::TOPOLOGY_CHECK_INTERVAL);
+        let mut job =
+            Job::new("share out connections", interval, NoGroups, DiskNeed::None).at_once();
         loop {
+            let _run = job.due().await;
             let role_connections = clients.connection_count();
             if role_connections != last_count {
                 let count = self
@@ -285,7 +290,6 @@ impl ConnectionLimit {
                 self.slots.resize(count + self.extra_listeners).await;
                 last_count = role_connections;
             }
-            polling::beat(registration::TOPOLOGY_CHECK_INTERVAL).await;
         }
     }
 }

@@ -15,6 +15,7 @@ use anyhow::Result;
 use cairn_client::TopologyCache;
 use cairn_config::Member;
 use cairn_rpc::socket::Dialer;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::{Mutex, polling};
 use cairn_status::inspect::SelfChecks;
 use cairn_types::cluster::{MetaNode, Topology};
@@ -97,20 +98,29 @@ impl MemberKeeper {
     pub(super) async fn run(mut self) {
         let mut last_nodes = Vec::new();
         let mut waited = Duration::ZERO;
+        let mut job = Job::new(
+            "remember metadata nodes",
+            Interval::Beat(TOPOLOGY_CHECK_INTERVAL),
+            NoGroups,
+            DiskNeed::None,
+        )
+        .at_once();
         loop {
+            let mut run = job.due().await;
             let layout = self.topology.current();
             let topology = layout.topology();
             let nodes = topology.meta_nodes.iter();
             let nodes: Vec<_> = nodes.map(|node| (member_of(node), node.is_voter)).collect();
             let is_due = nodes != last_nodes || waited >= polling::scaled(RECHECK_INTERVAL);
             if is_due && self.files.may_follow(&layout) {
-                if let Err(error) = self.check(topology).await {
+                if let Err(error) = run.perform(self.check(topology)).await {
                     tracing::warn!(%error, "failed to check the addresses of the metadata nodes");
                 }
                 last_nodes = nodes;
                 waited = Duration::ZERO;
+            } else {
+                run.skip();
             }
-            polling::beat(TOPOLOGY_CHECK_INTERVAL).await;
             waited += TOPOLOGY_CHECK_INTERVAL;
         }
     }

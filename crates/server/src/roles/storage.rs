@@ -24,7 +24,8 @@ use cairn_rpc::identity::{
     COMPUTE_CALLERS, CallerCheck, CallerIdentity, REPAIR_CALLERS, Role, STORAGE_CALLERS,
 };
 use cairn_rpc::socket::{Dialer, Incoming};
-use cairn_runtime::{LowPriorityPool, Tasks, polling, random, threads};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::{LowPriorityPool, Tasks, random, threads};
 use cairn_storage::config::Mount;
 use cairn_storage::{Compute, Repair, Storage, identify_all};
 use cairn_types::cluster::{Location, StorageNode, Topology};
@@ -293,9 +294,10 @@ fn has_disks(topology: &Topology, name: &str) -> bool {
 
 /// Registers disks that respond late or are added, and closes removed ones. Runs forever.
 async fn keep_registered(mut running: RegisteredStorage) {
+    let interval = Interval::Beat(registration::TOPOLOGY_CHECK_INTERVAL);
+    let mut job = Job::new("register disks", interval, NoGroups, DiskNeed::None);
     loop {
-        polling::beat(registration::TOPOLOGY_CHECK_INTERVAL).await;
-        if let Err(error) = running.register_changes().await {
+        if let Err(error) = job.run(running.register_changes()).await {
             tracing::error!(error = format!("{error:#}"), "failed to register disks");
         }
     }

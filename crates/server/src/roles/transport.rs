@@ -10,8 +10,9 @@ use cairn_process::system::sockets::cannot_listen;
 use cairn_rpc::identity;
 use cairn_rpc::socket::{self, Dialer, Incoming};
 use cairn_rpc::tls::{Credentials, Tls, Validity};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, SystemClock, Tasks, polling};
+use cairn_runtime::{Metrics, SystemClock, Tasks};
 use cairn_status::inspect::SelfChecks;
 
 /// Interval at which the remaining lifetime of the certificate is checked.
@@ -152,7 +153,16 @@ fn credentials(
 async fn warn_of_expiry(tls: Tls) {
     let clock = SystemClock::shared();
     let mut last_warning = None;
+    let interval = Interval::ScaledBeat(EXPIRY_CHECK_INTERVAL);
+    let mut job = Job::new(
+        "check the expiry of the certificate",
+        interval,
+        NoGroups,
+        DiskNeed::None,
+    )
+    .at_once();
     loop {
+        let _run = job.due().await;
         let validity = tls.credentials().validity();
         let now = Duration::from_millis(clock.now().as_millis());
         let remaining = validity.not_after.saturating_sub(now);
@@ -175,6 +185,5 @@ async fn warn_of_expiry(tls: Tls) {
                 );
             }
         }
-        polling::pause(EXPIRY_CHECK_INTERVAL).await;
     }
 }

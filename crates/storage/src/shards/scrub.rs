@@ -45,7 +45,7 @@ const START_GRACE: Duration = Duration::from_mins(1);
 /// Shortest time in milliseconds between two writes of the position. A crash repeats the work since the last.
 const SAVE_INTERVAL_MS: u64 = 30_000;
 
-/// Time in milliseconds by which a pass may lag when the disks begin to rest. The scrub makes up for each rest
+/// Time in milliseconds by which a pass may lag when the disks begin to sleep. The scrub makes up for each sleep
 /// afterwards; its steps at the even pace would keep the disks awake forever.
 const TOLERATED_LAG_MS: u64 = 60_000;
 

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::TopologyCache;
-use cairn_runtime::{disk_sleep, polling};
+use cairn_runtime::disk_sleep;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 
 use super::{DiskSlot, Storage};
 use crate::shards::{CHECK_INTERVAL, SCRUB_IDLE_INTERVAL, ScrubSettings};
@@ -40,25 +41,41 @@ impl Storage {
 }
 
 async fn keep_checking(slot: Arc<DiskSlot>) {
+    let mut job = Job::new(
+        "check disks",
+        Interval::ScaledBeat(CHECK_INTERVAL),
+        NoGroups,
+        DiskNeed::KeptAwake,
+    );
     loop {
-        polling::pause(CHECK_INTERVAL).await;
-        disk_sleep::until_awake().await;
+        let mut run = job.due().await;
         if let Ok(shards) = slot.shards() {
             // An error was logged when it occurred.
-            let _ = disk_sleep::when_awake(shards.check()).await;
+            let _ = run.perform(shards.check()).await;
         }
         slot.release_if_failed();
     }
 }
 
 async fn keep_scrubbing(slot: Arc<DiskSlot>, topology: TopologyCache, own_period: Duration) {
+    let mut job = Job::new(
+        "scrub disks",
+        Interval::Beat(SCRUB_IDLE_INTERVAL),
+        NoGroups,
+        DiskNeed::Awake,
+    )
+    .at_once();
     loop {
-        disk_sleep::until_awake().await;
+        let mut run = job.due().await;
+        let Ok(shards) = slot.shards() else {
+            run.stand_by();
+            continue;
+        };
         let settings = scrub_settings(&topology, own_period);
-        let pause = async { slot.shards()?.scrub(settings).await }.await;
-        match pause {
-            Ok(pause) if pause != SCRUB_IDLE_INTERVAL => tokio::time::sleep(pause).await,
-            Ok(_) | Err(_) => polling::beat(SCRUB_IDLE_INTERVAL).await,
+        if let Ok(pause) = run.perform(shards.scrub(settings)).await
+            && pause != SCRUB_IDLE_INTERVAL
+        {
+            job.wait_next(Interval::Pause(pause));
         }
     }
 }

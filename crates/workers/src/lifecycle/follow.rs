@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use cairn_client::{Blobs, Changes};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::polling;
 use cairn_types::id::BucketId;
 use cairn_types::namespace::data::GroupStatus;
 use cairn_types::time::Timestamp;
@@ -37,7 +37,6 @@ const PAGES_PER_SCAN_STEP: u32 = 8;
 struct Follower<'a> {
     worker: &'a GroupWorker<'a>,
     backlog: Backlog,
-    changes: Changes,
     /// Status of the group at the previous poll.
     status: Option<GroupStatus>,
     /// Time before which no further key is due as long as the status stays the same.
@@ -59,7 +58,16 @@ pub(super) async fn run(worker: &GroupWorker<'_>) {
     let delay_gauge = process.metrics.gauge(DELAY_GAUGE, &labels);
     let mut follower = Follower::new(worker);
     let mut review_at = clock.monotonic() + process.review_interval();
+    let interval = Interval::Beat(process.poll_interval());
+    let mut job = Job::new(
+        "apply lifecycle rules",
+        interval,
+        Changes::new(&process.meta),
+        DiskNeed::None,
+    )
+    .at_once();
     loop {
+        let mut run = job.due().await;
         if clock.monotonic() >= review_at && follower.backlog.is_empty() {
             // Keys that wait for a slow or failing transfer may have changed or expired meanwhile.
             worker.forget_rules();
@@ -68,15 +76,15 @@ pub(super) async fn run(worker: &GroupWorker<'_>) {
             }
             review_at = clock.monotonic() + process.review_interval();
         }
-        if let Err(error) = follower.poll_and_work().await {
-            follower.changes.reset();
+        let has_changed = job.groups().take(worker.group);
+        if let Err(error) = run.perform(follower.poll_and_work(has_changed)).await {
             worker.recover(error).await;
         }
         let oldest = follower.backlog.oldest_unfinished();
         let delay_ms = oldest.map_or(0, |due| worker.expected_clock().millis_since(due));
         delay_gauge.set(gauge_value(delay_ms / 1000));
-        if !follower.has_work() {
-            polling::beat(process.poll_interval()).await;
+        if follower.has_work() {
+            job.wait_next(Interval::NONE);
         }
     }
 }
@@ -86,7 +94,6 @@ impl<'a> Follower<'a> {
         Self {
             worker,
             backlog: Backlog::default(),
-            changes: Changes::new(&worker.process.meta),
             status: None,
             quiet_until: Timestamp::default(),
             scans: Vec::new(),
@@ -105,8 +112,8 @@ impl<'a> Follower<'a> {
     }
 
     /// Polls once, then works until the next poll is due or nothing is left.
-    async fn poll_and_work(&mut self) -> Result<(), StepError> {
-        self.poll().await?;
+    async fn poll_and_work(&mut self, has_changed: bool) -> Result<(), StepError> {
+        self.poll(has_changed).await?;
         self.backlog.append(&mut self.worker.failed.lock());
         let clock = self.worker.process.meta.clock();
         let end = clock.monotonic() + BUSY_POLL_INTERVAL;
@@ -129,9 +136,9 @@ impl<'a> Follower<'a> {
     }
 
     /// Adds the keys that have become due to the backlog. For an idle group, this reads at most its status.
-    async fn poll(&mut self) -> Result<(), StepError> {
+    async fn poll(&mut self, has_changed: bool) -> Result<(), StepError> {
         let worker = self.worker;
-        if !self.changes.take(worker.group) {
+        if !has_changed {
             return self.look_ahead(worker.expected_clock()).await;
         }
         let blobs = Blobs::new(worker.process.meta.clone());

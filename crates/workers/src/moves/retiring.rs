@@ -16,6 +16,7 @@ use std::time::Duration;
 use cairn_census::conversion;
 use cairn_census::retirement::{is_allowed, surplus};
 use cairn_client::topology::Layout;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
 use cairn_types::namespace::maintenance::MAX_RETIRED_GROUPS;
@@ -26,7 +27,6 @@ use super::empty::{has_blobs, lift_leftover_fences, record_fence};
 use super::is_given_up;
 use super::stale::{may_clear, next_page};
 use crate::coordinator::{StepError, Term};
-use crate::pause_for_beat;
 use crate::repair::PAUSE_PER_SEARCH_TIME;
 
 /// Shortest pause between two rounds.
@@ -50,9 +50,17 @@ struct Retirer {
 /// Retires and removes groups, forever.
 pub(crate) async fn run(term: &Term<'_>) {
     let mut retirer = Retirer::default();
+    let mut job = Job::new(
+        "finish moves",
+        Interval::Beat(ROUND_INTERVAL),
+        NoGroups,
+        DiskNeed::None,
+    )
+    .at_once();
     loop {
+        let mut run = job.due().await;
         let started = term.now();
-        if let Err(error) = retirer.run_round(term).await {
+        if let Err(error) = run.perform(retirer.run_round(term)).await {
             tracing::debug!(%error, "failed to retire placement groups");
         }
         let factor = if retirer.empty_since.is_empty() {
@@ -60,7 +68,7 @@ pub(crate) async fn run(term: &Term<'_>) {
         } else {
             1
         };
-        pause_for_beat(ROUND_INTERVAL, term.since(started) * factor).await;
+        job.wait_at_least(term.since(started) * factor);
     }
 }
 

@@ -12,9 +12,10 @@ use std::time::Duration;
 use cairn_census::reports::CENSUS_RECORD;
 use cairn_census::{Census, GroupTotals, PASS_RECORD, Pass};
 use cairn_client::QueryError;
-use cairn_runtime::{Mutex, disk_sleep, polling};
+use cairn_runtime::Mutex;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::cluster::DiskHealth;
-use cairn_types::id::{BlobId, PlacementGroupId};
+use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 
 use crate::collect::Collector;
 use crate::coordinator::Term;
@@ -116,6 +117,15 @@ impl Occasion {
     }
 }
 
+/// Complete pass, from which the time of the next one follows.
+struct EndedPass {
+    /// Epoch of the topology at the start.
+    epoch: Epoch,
+    /// End on the monotonic clock.
+    ended: Duration,
+    duration: Duration,
+}
+
 /// Takes a census now, and then whenever one is due.
 pub(super) async fn run(term: &Term<'_>) {
     let mut unfinished = loop {
@@ -127,8 +137,32 @@ pub(super) async fn run(term: &Term<'_>) {
     let interval = term.collector.map_or(Duration::MAX, Collector::interval);
     let mut changes = term.disks.changes();
     let mut written_at = None;
+    let mut previous: Option<EndedPass> = None;
+    let check_interval = Interval::Beat(CHECK_INTERVAL.min(interval));
+    let mut job = Job::new(
+        "take a census",
+        check_interval,
+        NoGroups,
+        DiskNeed::KeptAwake,
+    )
+    .at_once();
     loop {
-        disk_sleep::until_awake().await;
+        let mut run = job.due().await;
+        if let Some(pass) = &previous {
+            let has_changed = term.census.is_requested.load(Ordering::Relaxed)
+                || changes.has_changed().unwrap_or(false)
+                || term.topology.current().topology().epoch != pass.epoch;
+            let occasion = if has_changed {
+                Occasion::Change
+            } else {
+                Occasion::without_change(term, written_at.is_some())
+            };
+            if term.since(pass.ended) < occasion.pause(pass.duration) {
+                run.skip();
+                continue;
+            }
+        }
+        previous = None;
         postponing::await_disks(term).await;
         let started = term.now();
         let epoch = term.topology.current().topology().epoch;
@@ -139,7 +173,7 @@ pub(super) async fn run(term: &Term<'_>) {
             .pass
             .take_if(|pass| !pass.is_worth_continuing(now));
         let is_continued = unfinished.pass.is_some();
-        let counted = disk_sleep::when_awake(Box::pin(unfinished.count(term))).await;
+        let counted = run.perform(unfinished.count(term)).await;
         let duration = term.since(started);
         match counted {
             Ok(census) => {
@@ -154,29 +188,22 @@ pub(super) async fn run(term: &Term<'_>) {
             }
             Err(error) => {
                 tracing::debug!(%error, "failed to take a census");
-                tokio::time::sleep((duration * 2).clamp(CHECK_INTERVAL, SAVE_INTERVAL)).await;
+                job.wait_next(Interval::Pause(
+                    (duration * 2).clamp(CHECK_INTERVAL, SAVE_INTERVAL),
+                ));
                 continue;
             }
         }
         stale::search_disks(term).await;
         // The first part of a continued pass has missed all changes since, and its backlog may be forgotten.
         if is_continued {
-            continue;
-        }
-        let ended = term.now();
-        loop {
-            polling::beat(CHECK_INTERVAL.min(interval)).await;
-            let has_changed = term.census.is_requested.load(Ordering::Relaxed)
-                || changes.has_changed().unwrap_or(false)
-                || term.topology.current().topology().epoch != epoch;
-            let occasion = if has_changed {
-                Occasion::Change
-            } else {
-                Occasion::without_change(term, written_at.is_some())
-            };
-            if term.since(ended) >= occasion.pause(duration) {
-                break;
-            }
+            job.wait_next(Interval::NONE);
+        } else {
+            previous = Some(EndedPass {
+                epoch,
+                ended: term.now(),
+                duration,
+            });
         }
     }
 }

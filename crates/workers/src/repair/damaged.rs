@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::{Backoff, polling};
 use cairn_types::id::{BlobId, DiskId};
 use futures::StreamExt;
@@ -55,7 +56,29 @@ struct DiskRepair {
 pub(super) async fn run(term: &Term<'_>) {
     let mut repairs: HashMap<DiskId, DiskRepair> = HashMap::new();
     let mut running = FuturesUnordered::new();
+    let mut last_error: Option<String> = None;
+    let mut job = Job::new(
+        "repair damaged data",
+        Interval::Beat(CHECK_INTERVAL),
+        NoGroups,
+        DiskNeed::None,
+    )
+    .at_once();
     loop {
+        let mut run = tokio::select! {
+            Some((disk, fruitless, unreferenced, error)) = running.next() => {
+                last_error = last_error.or(error);
+                let repair = repairs.entry(disk).or_default();
+                repair.unreferenced = unreferenced;
+                repair.finish(fruitless, term.now());
+                job.wait_next(Interval::NONE);
+                continue;
+            }
+            run = job.due() => run,
+        };
+        if let Some(error) = last_error.take() {
+            run.fail(error);
+        }
         let damaged = term.disks.damaged_cells();
         let now = term.now();
         repairs.retain(|disk, repair| repair.is_running || damaged.contains_key(disk));
@@ -69,14 +92,6 @@ pub(super) async fn run(term: &Term<'_>) {
                 let unreferenced = std::mem::take(&mut repair.unreferenced);
                 running.push(attempt(term, disk, is_new, unreferenced));
             }
-        }
-        tokio::select! {
-            Some((disk, fruitless, unreferenced)) = running.next() => {
-                let repair = repairs.entry(disk).or_default();
-                repair.unreferenced = unreferenced;
-                repair.finish(fruitless, term.now());
-            }
-            () = polling::beat(CHECK_INTERVAL) => {}
         }
     }
 }
@@ -100,13 +115,18 @@ async fn attempt(
     disk: DiskId,
     is_new: bool,
     known: Unreferenced,
-) -> (DiskId, Option<Duration>, Unreferenced) {
+) -> (DiskId, Option<Duration>, Unreferenced, Option<String>) {
     let started = term.now();
     let outcome = match repair_disk(term, disk, &known).await {
         Ok(outcome) => outcome,
         Err(error) => {
             tracing::debug!(%error, %disk, "failed to repair damaged shards");
-            return (disk, Some(term.since(started)), known);
+            return (
+                disk,
+                Some(term.since(started)),
+                known,
+                Some(error.to_string()),
+            );
         }
     };
     if outcome.restored > 0 {
@@ -117,7 +137,7 @@ async fn attempt(
     }
     remove_overdue(term, disk, &outcome.unreferenced).await;
     let fruitless = (outcome.restored == 0).then(|| term.since(started));
-    (disk, fruitless, outcome.unreferenced)
+    (disk, fruitless, outcome.unreferenced, None)
 }
 
 async fn repair_disk(

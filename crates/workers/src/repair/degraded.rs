@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cairn_client::Changes;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_runtime::polling;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, GroupId};
@@ -13,7 +14,7 @@ use futures::stream::FuturesUnordered;
 use super::PAUSE_PER_SEARCH_TIME;
 use super::restore::survey_and_restore;
 use crate::coordinator::{StepError, Term};
-use crate::disk_states::pause_until_change;
+use crate::disk_states::until_change;
 
 /// Interval of searches in each data group. A disk that comes back starts one at once.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(2);
@@ -50,21 +51,26 @@ pub(super) async fn run(term: &Term<'_>) {
 /// Repairs the degraded blobs of a data group on the disks that have this health.
 async fn keep_repairing(term: &Term<'_>, group: GroupId, health: DiskHealth) {
     let mut changes = term.disks.changes();
-    let mut group_changes = Changes::new(term.meta);
     let mut is_empty = false;
+    let mut job = Job::new(
+        "repair incomplete writes",
+        Interval::Beat(SEARCH_INTERVAL),
+        Changes::new(term.meta),
+        DiskNeed::None,
+    )
+    .at_once();
     loop {
-        let mut rest = Duration::ZERO;
-        is_empty &= !group_changes.take(group);
+        let mut run = job.due_or(until_change(&mut changes)).await;
+        is_empty &= !job.groups().take(group);
         if !is_empty && !term.is_paused() && term.disks.has_any(health) {
             let started = term.now();
-            match search(term, group, health).await {
+            match run.perform(search(term, group, health)).await {
                 Ok(None) => is_empty = true,
-                Ok(Some(0)) => rest = term.since(started) * PAUSE_PER_SEARCH_TIME,
+                Ok(Some(0)) => job.wait_at_least(term.since(started) * PAUSE_PER_SEARCH_TIME),
                 Ok(Some(_)) => {}
                 Err(error) => tracing::debug!(%error, %group, "failed to repair degraded blobs"),
             }
         }
-        pause_until_change(&mut changes, SEARCH_INTERVAL, rest).await;
     }
 }
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 use cairn_census::RepairReport;
 use cairn_census::reports::{Obstacle, REPAIR_RECORD, disks_hash};
 use cairn_client::topology::Layout;
-use cairn_runtime::{Mutex, millis, polling};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::{Mutex, millis};
 
 use crate::coordinator::Term;
 
@@ -80,15 +81,23 @@ pub(super) async fn run(term: &Term<'_>) {
     let mut published = stored;
     let mut windows = <[RateWindow; 2]>::default();
     let mut reported_at = term.now();
+    let mut job = Job::new(
+        "report the progress of repair",
+        Interval::Beat(REPORT_INTERVAL),
+        NoGroups,
+        DiskNeed::None,
+    );
     loop {
-        polling::beat(REPORT_INTERVAL).await;
+        let mut run = job.due().await;
         update(term, &mut report, &mut windows, term.since(reported_at));
         reported_at = term.now();
         if published.as_ref() == Some(&report) {
             continue;
         }
         report.updated_ms = term.clock.now().as_millis();
-        let written = term.records.put(REPAIR_RECORD, report.to_record()).await;
+        let written = run
+            .perform(term.records.put(REPAIR_RECORD, report.to_record()))
+            .await;
         if let Err(error) = &written {
             tracing::debug!(%error, "failed to publish the progress of repair");
         }

@@ -8,7 +8,8 @@ use cairn_census::Census;
 use cairn_census::reports::Obstacle;
 use cairn_census::schedule::{self, Job, Load};
 use cairn_client::topology::Layout;
-use cairn_runtime::{Backoff, Mutex, polling};
+use cairn_runtime::jobs::{self, DiskNeed, Interval, NoGroups};
+use cairn_runtime::{Backoff, Mutex};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
 use futures::StreamExt;
@@ -284,7 +285,32 @@ pub(super) async fn run(term: &Term<'_>) {
     let mut changes = term.disks.changes();
     let mut passes = FuturesUnordered::new();
     let mut sweeps = FuturesUnordered::new();
+    let mut last_error = None;
+    let mut dispatch = jobs::Job::new(
+        "repair lost data",
+        Interval::Beat(CHECK_INTERVAL),
+        NoGroups,
+        DiskNeed::None,
+    )
+    .at_once();
     loop {
+        let mut run = tokio::select! {
+            Some((group, result)) = passes.next() => {
+                let result: PassResult = result;
+                last_error = result.error.as_ref().map(ToString::to_string).or(last_error);
+                term.queue.finish(group, result, term.now());
+                dispatch.wait_next(Interval::NONE);
+                continue;
+            }
+            Some(()) = sweeps.next() => {
+                dispatch.wait_next(Interval::NONE);
+                continue;
+            }
+            run = dispatch.due() => run,
+        };
+        if let Some(error) = last_error.take() {
+            run.fail(error);
+        }
         let layout = term.topology.current();
         let have_disks_changed = changes.borrow_and_update().has_changed();
         let census = term.census.last();
@@ -307,11 +333,6 @@ pub(super) async fn run(term: &Term<'_>) {
                     (assignment.group.id, result)
                 });
             }
-        }
-        tokio::select! {
-            Some((group, result)) = passes.next() => term.queue.finish(group, result, term.now()),
-            Some(()) = sweeps.next() => {}
-            () = polling::beat(CHECK_INTERVAL) => {}
         }
     }
 }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_client::Changes;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_runtime::polling;
 use cairn_types::archive::RemoteCopy;
 use cairn_types::id::GroupId;
@@ -38,7 +39,8 @@ struct Pass<'a> {
     transfers: &'a Transfers,
     is_responsible: &'a IsResponsible,
     grace: Duration,
-    has_failures: bool,
+    /// Newest failure to delete copies.
+    last_error: Option<String>,
     /// Tiers in which a full batch has failed. The rest of the pass skips them.
     unavailable: BTreeSet<String>,
 }
@@ -52,36 +54,41 @@ impl Transfers {
             while self.meta.apply_version().await.unwrap_or(0) < LIFECYCLE_VERSION {
                 tokio::time::sleep(interval).await;
             }
-            let mut changes = Changes::new(&self.meta);
             let mut empty_groups = BTreeSet::new();
+            let mut job = Job::new(
+                "delete freed copies in tiers",
+                Interval::Pause(interval),
+                Changes::new(&self.meta),
+                DiskNeed::None,
+            )
+            .at_once();
             loop {
+                let mut run = job.due().await;
                 let mut pass = Pass {
                     transfers: &self,
                     is_responsible: &is_responsible,
                     grace: ABANDONED_GRACE.min(day),
-                    has_failures: false,
+                    last_error: None,
                     unavailable: BTreeSet::new(),
                 };
                 for &group in &self.topology.current().topology().data_groups {
                     if !is_responsible(group)
-                        || (!changes.take(group) && empty_groups.contains(&group))
+                        || (!job.groups().take(group) && empty_groups.contains(&group))
                     {
                         continue;
                     }
                     empty_groups.remove(&group);
-                    match Box::pin(pass.sweep_group(group)).await {
+                    match run.perform(pass.sweep_group(group)).await {
                         Ok(is_empty) => empty_groups.extend(is_empty.then_some(group)),
                         Err(error) => {
                             tracing::debug!(%error, %group, "failed to sweep remote copies");
                         }
                     }
                 }
-                let pause = if pass.has_failures {
-                    RETRY_INTERVAL.min(day)
-                } else {
-                    interval
-                };
-                tokio::time::sleep(pause).await;
+                if let Some(error) = pass.last_error {
+                    run.fail(error);
+                    job.wait_next(Interval::Pause(RETRY_INTERVAL.min(day)));
+                }
             }
         })
     }
@@ -179,7 +186,7 @@ impl Pass<'_> {
         }
         if let Some(reason) = last_error {
             tracing::warn!(%reason, "failed to delete copies from a cold tier");
-            self.has_failures = true;
+            self.last_error = Some(reason.to_string());
         }
         deleted
     }

@@ -131,6 +131,29 @@ const ABSENCES: &[Absence] = &[
         reason: "generated protobuf types are for the network and stored records; use the types of the crate `types` elsewhere",
     },
     Absence {
+        names: &[
+            Name::Segments(&["polling", "beat"]),
+            Name::Segments(&["polling", "pause"]),
+        ],
+        place: Place::Outside(&[
+            "crates/runtime/",
+            // A heartbeat, the two ends of the watch of a log, and a check within a transfer.
+            "crates/server/src/roles/reporting.rs",
+            "crates/client/src/meta/changes.rs",
+            "crates/meta/src/service/metadata/changes.rs",
+            "crates/gateway/src/replication_rights.rs",
+            // Waits for a leadership or a new group, which start and end jobs.
+            "crates/backup/src/schedule.rs",
+            "crates/workers/src/coordinator.rs",
+            "crates/workers/src/lifecycle.rs",
+            "crates/workers/src/repair/degraded.rs",
+            // Retries of a single change.
+            "crates/backup/src/histories/quiet_writes.rs",
+            "crates/backup/src/histories/shared_places.rs",
+        ]),
+        reason: "periodic work is a runtime::jobs::Job, which is listed and lets the disks sleep",
+    },
+    Absence {
         names: &[Name::Segments(&["std", "env"])],
         place: Place::Outside(&["crates/runtime/", "crates/config/", "crates/cli/"]),
         reason: "configuration is read and checked in config, and passed on as values",

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cairn_census::history::History;
 use cairn_meta::BackupStore;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::polling;
 
 use super::{Connection, Place};
@@ -27,18 +28,32 @@ impl Place {
     /// Looks for the leader's mark, and reports each time why it is not found; `None` if nothing is known to be wrong.
     /// Runs forever.
     pub(crate) async fn follow(&self, is_directory: bool, report: impl Fn(Option<String>)) {
+        let routine = if is_directory {
+            DIRECTORY_INTERVAL
+        } else {
+            BUCKET_INTERVAL
+        };
+        let mut job = Job::new(
+            "compare the backup place with the leader's",
+            Interval::Pause(polling::scaled(routine)),
+            NoGroups,
+            DiskNeed::None,
+        )
+        .at_once();
         loop {
+            let mut run = job.due().await;
             let outcome = match self.connection.get().filter(|_| !self.is_paused()) {
                 Some(connection) => self.find_mark(connection).await,
                 None => None,
             };
-            let pause = match outcome {
-                Some(Ok(())) if is_directory => DIRECTORY_INTERVAL,
-                Some(Ok(())) => BUCKET_INTERVAL,
-                Some(Err(_)) | None => RETRY_INTERVAL,
-            };
-            report(outcome.and_then(Result::err));
-            tokio::time::sleep(polling::scaled(pause)).await;
+            if !matches!(outcome, Some(Ok(()))) {
+                job.wait_next(Interval::Pause(polling::scaled(RETRY_INTERVAL)));
+            }
+            report(
+                outcome
+                    .and_then(Result::err)
+                    .inspect(|error| run.fail(error)),
+            );
         }
     }
 

@@ -183,9 +183,9 @@ impl<'a, F: Follower<'a>> Pipeline<'a, F> {
                 request = async {
                     // If polled any sooner, openraft would create a request without entries for each commit.
                     follower.wait_for_entry_after(newest.last).await;
-                    let rest = pause.saturating_sub(newest.at.elapsed());
-                    if !rest.is_zero() {
-                        tokio::time::sleep(rest).await;
+                    let left = pause.saturating_sub(newest.at.elapsed());
+                    if !left.is_zero() {
+                        tokio::time::sleep(left).await;
                     }
                     requests.next().await
                 } => match request {

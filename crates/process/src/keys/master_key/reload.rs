@@ -6,7 +6,8 @@ use std::time::Duration;
 use cairn_client::{Accounts, MetaClient};
 use cairn_crypto::{KeyId, KeyRing, MasterKey};
 use cairn_master_key::{ClusterKeyList, secret_counts};
-use cairn_runtime::{Tasks, disk_sleep, polling, threads};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::{Tasks, threads};
 use cairn_status::inspect::SelfChecks;
 
 use super::copies::Copies;
@@ -51,8 +52,18 @@ impl LoadedKeys {
         tasks.spawn_essential("reload master keys", async move {
             let publish = |error| keys.publish(error, &checks, &remedy);
             let mut has_failed = false;
+            let disks = match keys.place {
+                Place::Directories(_) => DiskNeed::Awake,
+                Place::Fixed | Place::File(_) => DiskNeed::None,
+            };
+            let mut job = Job::new(
+                "reload master keys",
+                Interval::ScaledBeat(CHECK_INTERVAL),
+                NoGroups,
+                disks,
+            );
             loop {
-                polling::pause(CHECK_INTERVAL).await;
+                let mut run = job.due().await;
                 let error = match &keys.place {
                     Place::Fixed => None,
                     Place::File(path) => {
@@ -62,11 +73,13 @@ impl LoadedKeys {
                             .err()
                     }
                     Place::Directories(copies) => {
-                        disk_sleep::until_awake().await;
                         reload_copies(copies, &keys.ring, meta.as_ref()).await;
                         copies.error(&keys.ring.keys())
                     }
                 };
+                if let Some(error) = &error {
+                    run.fail(error);
+                }
                 // A file may be read while it is written, so an error counts only if it follows another.
                 if std::mem::replace(&mut has_failed, error.is_some()) || error.is_none() {
                     publish(error);

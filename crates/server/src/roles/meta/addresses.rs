@@ -7,7 +7,8 @@ use cairn_client::TopologyCache;
 use cairn_meta::Dial;
 use cairn_rpc::identity::Role;
 use cairn_rpc::socket::Dialer;
-use cairn_runtime::{RwLock, Tasks, polling};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::{RwLock, Tasks};
 use cairn_types::id::NodeId;
 
 use crate::roles::registration;
@@ -33,7 +34,10 @@ pub(super) fn follow_topology(addresses: &Addresses, topology: &TopologyCache, t
     let topology = topology.clone();
     tasks.spawn_essential("follow addresses", async move {
         let mut last_epoch = None;
+        let interval = Interval::Beat(registration::TOPOLOGY_CHECK_INTERVAL);
+        let mut job = Job::new("follow addresses", interval, NoGroups, DiskNeed::None).at_once();
         loop {
+            let _run = job.due().await;
             let layout = topology.current();
             let epoch = layout.topology().epoch;
             // An unchanged topology must not overwrite addresses that were rediscovered since.
@@ -41,7 +45,6 @@ pub(super) fn follow_topology(addresses: &Addresses, topology: &TopologyCache, t
                 let nodes = layout.topology().meta_nodes.iter();
                 *addresses.write() = nodes.map(|node| (node.id, node.address.clone())).collect();
             }
-            polling::beat(registration::TOPOLOGY_CHECK_INTERVAL).await;
         }
     });
 }

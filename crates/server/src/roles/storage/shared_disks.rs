@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use cairn_admin_api::Medium;
 use cairn_client::shards::SharedDisk;
-use cairn_runtime::{polling, threads};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::threads;
 use cairn_storage::Storage;
 
 /// Interval at which the node's list of disks is checked for changes.
@@ -15,7 +16,15 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Passes the shared disks to `storage` now, and after each change of its disks.
 pub(super) async fn keep_reporting(storage: Arc<Storage>) {
     let mut known = Vec::new();
+    let mut job = Job::new(
+        "find shared disks",
+        Interval::ScaledBeat(CHECK_INTERVAL),
+        NoGroups,
+        DiskNeed::None,
+    )
+    .at_once();
     loop {
+        let _run = job.due().await;
         let disks = storage.disks();
         if disks != known {
             let paths: Vec<_> = disks.iter().map(|disk| disk.path.clone()).collect();
@@ -24,7 +33,6 @@ pub(super) async fn keep_reporting(storage: Arc<Storage>) {
                 known = disks;
             }
         }
-        polling::pause(CHECK_INTERVAL).await;
     }
 }
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use cairn_client::{Buckets, MetaClient, QueryError, Schedule, TopologyCache, Uploads};
 use cairn_lifecycle::Configuration;
-use cairn_runtime::{disk_sleep, millis, polling};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::{millis, polling};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{ListUploads, UploadKey};
@@ -45,21 +46,27 @@ pub fn search_abandoned_uploads(
     checks: SelfChecks,
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        tokio::time::sleep(polling::scaled(START_GRACE)).await;
+        let pause = |duration| Interval::Pause(polling::scaled(duration));
+        let mut job = Job::new(
+            "search for abandoned uploads",
+            pause(SEARCH_INTERVAL),
+            NoGroups,
+            DiskNeed::Awake,
+        )
+        .with_retry_delay(polling::scaled(RECHECK_INTERVAL));
+        job.wait_next(pause(START_GRACE));
         loop {
-            disk_sleep::until_awake().await;
+            let mut run = job.due().await;
             let groups = topology.current().topology().data_groups.clone();
-            let mut pause = RECHECK_INTERVAL;
-            match Box::pin(search(&meta, &groups)).await {
+            match run.perform(search(&meta, &groups)).await {
                 Ok(uploads) => {
-                    if uploads.is_empty() {
-                        pause = SEARCH_INTERVAL;
+                    if !uploads.is_empty() {
+                        job.wait_next(pause(RECHECK_INTERVAL));
                     }
                     checks.set_abandoned_uploads(uploads);
                 }
                 Err(error) => tracing::debug!(%error, "failed to search for abandoned uploads"),
             }
-            tokio::time::sleep(polling::scaled(pause)).await;
         }
     })
 }
