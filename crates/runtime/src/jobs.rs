@@ -74,7 +74,6 @@ pub trait WatchedGroups: Send {
 pub struct NoGroups;
 
 /// Periodic work. It is in the [`list`] of its process until it is dropped.
-#[derive(Debug)]
 pub struct Job<G = NoGroups> {
     interval: Interval,
     groups: G,
@@ -90,7 +89,6 @@ pub struct Job<G = NoGroups> {
 }
 
 /// Run of a job, which ends when it is dropped. It has succeeded unless an error was recorded.
-#[derive(Debug)]
 #[must_use = "a run ends when it is dropped"]
 pub struct Run {
     entry: Arc<Entry>,

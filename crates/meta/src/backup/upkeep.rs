@@ -5,7 +5,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::disk_sleep;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 
 use super::{Backup, DISK_RETRY_INTERVAL};

@@ -61,15 +61,16 @@ impl<const N: usize> PemFiles<N> {
         tasks.spawn("watch certificate", async move {
             let mut previous = Ok(self.loaded.clone());
             let mut checks = 0_u32;
-let mut job = Job::new("reload certificates", Interval::Pause(CHECK_INTERVAL), NoGroups, DiskNeed::None);
-loop {
-let mut run = job.due().await;
+            let interval = Interval::Pause(CHECK_INTERVAL);
+            let mut job = Job::new("reload certificates", interval, NoGroups, DiskNeed::None);
+            loop {
+                let mut run = job.due().await;
                 let found = read_bytes(&self.paths).await;
                 let found = found.map_err(|error| format!("{error:#}"));
                 if found != previous {
                     previous = found;
                     checks = 1;
-run.skip();
+                    run.skip();
                     continue;
                 }
                 checks = checks.saturating_add(1);
@@ -81,7 +82,7 @@ run.skip();
                     }),
                     Err(unreadable) => Err(anyhow!(unreadable)),
                 };
-match loaded.inspect_err(|error| run.fail(error)) {
+                match loaded.inspect_err(|error| run.fail(error)) {
                     Ok(()) => results.set_obstacle(settings, None),
                     Err(error) if checks == CHECKS_BEFORE_WARNING => {
                         tracing::warn!(

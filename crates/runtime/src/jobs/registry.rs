@@ -1,6 +1,7 @@
 //! List of the jobs of a process, with their last runs and errors.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -56,7 +57,6 @@ pub struct JobError {
 }
 
 /// Jobs of one process.
-#[derive(Debug)]
 pub(crate) struct Registry {
     clock: SharedClock,
     metrics: Option<Metrics>,
@@ -64,7 +64,6 @@ pub(crate) struct Registry {
 }
 
 /// Record of one job, which the job and its run share.
-#[derive(Debug)]
 pub(super) struct Entry {
     clock: SharedClock,
     runs: Counter,
@@ -128,6 +127,12 @@ impl Registry {
     /// Wraps a future so that its jobs belong to this registry.
     pub(crate) fn scope<F: Future>(self: Arc<Self>, future: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self, future)
+    }
+}
+
+impl fmt::Debug for Registry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Registry").finish_non_exhaustive()
     }
 }
 

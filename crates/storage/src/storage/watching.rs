@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::TopologyCache;
-use cairn_runtime::disk_sleep;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 
 use super::{DiskSlot, Storage};

@@ -297,7 +297,7 @@ pub(super) async fn run(term: &Term<'_>) {
         let mut run = tokio::select! {
             Some((group, result)) = passes.next() => {
                 let result: PassResult = result;
-                last_error = result.error.as_ref().map(ToString::to_string).or(last_error);
+                last_error = result.error.clone().or(last_error);
                 term.queue.finish(group, result, term.now());
                 dispatch.wait_next(Interval::NONE);
                 continue;
