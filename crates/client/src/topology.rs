@@ -18,7 +18,7 @@ use cairn_types::cluster::{
     ChangedIds, Controls, Disk, DiskCondition, MemberMove, PlacementGroup, Pool, StorageNode,
     Topology,
 };
-use cairn_types::id::{DiskId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId};
+use cairn_types::id::{DiskId, Epoch, NodeId, PlacementGroupId, PoolId};
 use cairn_types::namespace::{RootQuery, RootView};
 use futures::future::BoxFuture;
 
@@ -386,6 +386,7 @@ fn slots(disks: &[Disk]) -> HashMap<DiskId, usize> {
 mod tests {
     use cairn_types::cluster::Profile;
     use cairn_types::id::ClusterId;
+    use cairn_types::id::GroupId;
 
     use super::*;
 

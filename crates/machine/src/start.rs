@@ -99,7 +99,9 @@ async fn run_and_stop(plan: Plan) -> Result<()> {
     };
     let (audit, audit_tasks) =
         monitoring::SINGLE_SERVER.start_audit(&plan.config, &plan.remotes, &context)?;
-    let served = Box::pin(serve_until_stopped(plan, audit, &context)).await;
+    // The supervisor is a job that runs outside of any task.
+    let server = Box::pin(serve_until_stopped(plan, audit, &context));
+    let served = context.tasks.with_jobs(server).await;
     shutdown::stop(&audit_tasks).await;
     shutdown::stop(&context.tasks).await;
     served
@@ -168,14 +170,9 @@ async fn serve_until_stopped(
         reload_on_hangups(hangups, &plan.setup, &admin).await
     };
     let disk_sleep = plan.config.disk_sleep();
-    let supervision = Box::pin(roles.supervisor.supervise(
-        &plan.secrets,
-        &admin.monitor,
-        disk_sleep,
-    ));
     let reason = tokio::select! {
         stop = signals.stop_requested() => stop.map_err(Into::into),
-        failure = context.tasks.with_jobs(supervision) => Err(failure),
+        failure = Box::pin(roles.supervisor.supervise(&plan.secrets, &admin.monitor, disk_sleep)) => Err(failure),
         Err(error) = opening => Err(error),
     };
     roles.supervisor.end_sleep().await;

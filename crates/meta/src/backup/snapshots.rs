@@ -57,9 +57,10 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         backup: Arc::clone(&backup),
         rejected: None,
     };
+    let interval = poll_interval(&snapshotter.node);
     let mut job = Job::new(
-        "back up metadata snapshots",
-        poll_interval(&snapshotter.node),
+        "snapshot the metadata",
+        interval,
         NoGroups,
         DiskNeed::KeptAwake,
     );
@@ -85,8 +86,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
             (stream, is_snapshot_requested, progress.status.clone())
         };
         let is_requested = status.requested_ms > status.served_ms;
-        let is_look_up_due = std::mem::take(&mut backup.progress().is_look_up_due);
-        if is_look_up_due && !is_retry_costly {
+        if std::mem::take(&mut backup.progress().is_look_up_due) && !is_retry_costly {
             due = Duration::ZERO;
         }
         if stream == seen_stream && !is_requested && clock.monotonic() < due {
@@ -95,9 +95,8 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         }
         seen_stream = stream;
         let node = Arc::clone(&snapshotter.node);
-        let round = snapshotter.round(is_snapshot_requested, is_requested);
         let result = tokio::select! {
-            result = run.perform(round) => Some(result),
+            result = run.perform(snapshotter.round(is_snapshot_requested, is_requested)) => Some(result),
             () = until_folder_changes(&backup, &node, status.place) => None,
         };
         // The present writer repeats what is missing, and reports the result.

@@ -126,6 +126,21 @@ struct EndedPass {
     duration: Duration,
 }
 
+impl EndedPass {
+    /// Returns whether the pause after this pass is over. `is_published` is set if its result was stored.
+    fn is_next_due(&self, term: &Term<'_>, have_disks_changed: bool, is_published: bool) -> bool {
+        let has_changed = have_disks_changed
+            || term.census.is_requested.load(Ordering::Relaxed)
+            || term.topology.current().topology().epoch != self.epoch;
+        let occasion = if has_changed {
+            Occasion::Change
+        } else {
+            Occasion::without_change(term, is_published)
+        };
+        term.since(self.ended) >= occasion.pause(self.duration)
+    }
+}
+
 /// Takes a census now, and then whenever one is due.
 pub(super) async fn run(term: &Term<'_>) {
     let mut unfinished = loop {
@@ -138,29 +153,16 @@ pub(super) async fn run(term: &Term<'_>) {
     let mut changes = term.disks.changes();
     let mut written_at = None;
     let mut previous: Option<EndedPass> = None;
-    let check_interval = Interval::Beat(CHECK_INTERVAL.min(interval));
-    let mut job = Job::new(
-        "take a census",
-        check_interval,
-        NoGroups,
-        DiskNeed::KeptAwake,
-    )
-    .at_once();
+    let beat = Interval::Beat(CHECK_INTERVAL.min(interval));
+    let mut job = Job::new("take a census", beat, NoGroups, DiskNeed::KeptAwake).at_once();
     loop {
         let mut run = job.due().await;
-        if let Some(pass) = &previous {
-            let has_changed = term.census.is_requested.load(Ordering::Relaxed)
-                || changes.has_changed().unwrap_or(false)
-                || term.topology.current().topology().epoch != pass.epoch;
-            let occasion = if has_changed {
-                Occasion::Change
-            } else {
-                Occasion::without_change(term, written_at.is_some())
-            };
-            if term.since(pass.ended) < occasion.pause(pass.duration) {
-                run.skip();
-                continue;
-            }
+        let have_disks_changed = changes.has_changed().unwrap_or(false);
+        if let Some(pass) = &previous
+            && !pass.is_next_due(term, have_disks_changed, written_at.is_some())
+        {
+            run.skip();
+            continue;
         }
         previous = None;
         postponing::await_disks(term).await;
@@ -188,9 +190,8 @@ pub(super) async fn run(term: &Term<'_>) {
             }
             Err(error) => {
                 tracing::debug!(%error, "failed to take a census");
-                job.wait_next(Interval::Pause(
-                    (duration * 2).clamp(CHECK_INTERVAL, SAVE_INTERVAL),
-                ));
+                let delay = (duration * 2).clamp(CHECK_INTERVAL, SAVE_INTERVAL);
+                job.wait_next(Interval::Pause(delay));
                 continue;
             }
         }
