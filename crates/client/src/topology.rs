@@ -385,8 +385,7 @@ fn slots(disks: &[Disk]) -> HashMap<DiskId, usize> {
 #[cfg(test)]
 mod tests {
     use cairn_types::cluster::Profile;
-    use cairn_types::id::ClusterId;
-    use cairn_types::id::GroupId;
+    use cairn_types::id::{ClusterId, GroupId};
 
     use super::*;
 

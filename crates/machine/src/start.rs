@@ -100,8 +100,8 @@ async fn run_and_stop(plan: Plan) -> Result<()> {
     let (audit, audit_tasks) =
         monitoring::SINGLE_SERVER.start_audit(&plan.config, &plan.remotes, &context)?;
     // The supervisor is a job that runs outside of any task.
-    let server = Box::pin(serve_until_stopped(plan, audit, &context));
-    let served = context.tasks.with_jobs(server).await;
+    let lifetime = Box::pin(serve_until_stopped(plan, audit, &context));
+    let served = context.tasks.with_jobs(lifetime).await;
     shutdown::stop(&audit_tasks).await;
     shutdown::stop(&context.tasks).await;
     served
