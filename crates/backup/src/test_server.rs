@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_admin_api::status::FullBackup;
-use cairn_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
+use cairn_client::{Buckets, MetaClient, ShardClient, TopologyCache};
 use cairn_crypto::KeyRing;
 use cairn_engine::{
     Config, DeclaredChecksums, Dependencies, Engine, ObjectMetadata, Source, StageOptions, Target,
@@ -16,16 +16,14 @@ use cairn_identity::{IdentityConfig, IdentityService, Limits};
 use cairn_keys::{Keys, KeysConfig};
 use cairn_meta::{Meta, MetaConfig};
 use cairn_policy::{CanonicalId, Credential, Identity, SecretKey};
-use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::{Services, in_process};
-use cairn_rpc::socket::Dialer;
 use cairn_runtime::{CpuPool, Metrics, SystemClock, Tasks};
-use cairn_storage::memory::Memory;
-use cairn_storage::{Storage, StorageConfig};
-use cairn_types::cluster::{self, Disk, Profile, StorageNode};
-use cairn_types::id::{ClusterId, NodeId, PoolId};
-use cairn_types::name::{BucketName, ObjectKey};
-use cairn_types::namespace::RootMutation;
+use cairn_storage::Storage;
+use cairn_testkit::cluster::{create_bucket, gateway};
+use cairn_testkit::storage_node::StorageSetup;
+use cairn_testkit::topology::CLUSTER;
+use cairn_types::cluster::Profile;
+use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::WriteCondition;
 
 use crate::histories::{BackupContents, PlaceSettings, SharedPlaces};
@@ -33,10 +31,6 @@ use crate::places::Location;
 use crate::points::Origin;
 use crate::schedule::{LocalMetadata, LocalNode, Schedule, ScheduleParts, ScheduleSettings};
 use crate::service::BackupService;
-
-const CLUSTER: ClusterId = ClusterId::new(77);
-const STORAGE_NODE: NodeId = NodeId::new(1);
-const POOL: PoolId = PoolId::new(1);
 
 /// Period that does not end within a test.
 const LONG_INTERVAL: Duration = Duration::from_hours(1);
@@ -64,37 +58,20 @@ impl TestServer {
         let metrics = Metrics::new();
         let clock = SystemClock::shared();
         let node = start_node(directory.join("meta"), &tasks, &metrics).await;
-        let mut config =
-            StorageConfig::new(["a", "b", "c"].map(|name| directory.join(name)).into());
-        config.memory = Some(Memory::new(None));
-        let storage = Storage::open(
-            &config,
-            STORAGE_NODE,
-            CLUSTER,
-            Arc::clone(&clock),
-            &tasks,
-            &metrics,
-        )
-        .unwrap();
+        let paths = ["a", "b", "c"].map(|name| directory.join(name));
+        let storage_node = StorageSetup::new(paths).start(&tasks, &metrics);
 
         let (connection, incoming) = in_process();
         let (metadata_service, _) = node.meta.services();
-        let services = Services::new(&metrics)
-            .add_service(metadata_service)
-            .add_service(storage.service());
-        tasks.spawn("serve", services.serve(incoming));
-        let caller = CallerIdentity::new(CLUSTER, STORAGE_NODE, Role::Gateway);
+        let services = Services::new(&metrics).add_service(metadata_service);
+        tasks.spawn("metadata", services.serve(incoming));
         let nodes = vec![(node.meta.node(), connection.channel())];
-        let meta = MetaClient::new(caller.clone(), nodes, Arc::clone(&clock), TIMEOUT);
-        let topology = add_disks(&meta, &storage).await;
-        let peers = Peers::new(
-            caller,
-            Dialer::new(&metrics),
-            [(STORAGE_NODE, connection.channel())],
-        );
+        let meta = MetaClient::new(gateway(), nodes, Arc::clone(&clock), TIMEOUT);
+        let profile = Profile::new(2, 1).unwrap();
+        let (topology, shards) = storage_node.join(&meta, profile, 64 << 10).await;
         let parts = Dependencies {
             buckets: Buckets::new(meta.clone()),
-            shards: ShardClient::new(peers, topology.clone(), Arc::clone(&clock)),
+            shards: shards.clone(),
             topology: topology.clone(),
             cpu: CpuPool::new(1).unwrap(),
             clock,
@@ -104,28 +81,26 @@ impl TestServer {
         Self {
             meta,
             topology,
-            shards: parts.shards.clone(),
+            shards,
             engine: Engine::new(parts, Config::default()),
             backup: BackupService::new("/place"),
             node,
-            storage,
+            storage: storage_node.storage,
             tasks,
         }
     }
 
     /// Creates a bucket with one object.
     pub(crate) async fn put(&self, bucket: &str, content: Vec<u8>) -> Target {
-        let name = BucketName::parse(bucket).unwrap();
         let target = Target {
-            bucket: self.engine.buckets().create(&name, "owner").await.unwrap(),
+            bucket: create_bucket(self.engine.buckets(), bucket).await,
             key: ObjectKey::parse("key").unwrap(),
         };
         let len = content.len() as u64;
         let options = StageOptions::default();
-        let staging = self
-            .engine
-            .stage(&target, len, Body(Some(content.into())), &options);
-        let mut body = Box::pin(staging).await.unwrap();
+        let source = Body(Some(content.into()));
+        let staged = Box::pin(self.engine.stage(&target, len, source, &options)).await;
+        let mut body = staged.unwrap();
         let metadata = ObjectMetadata::default();
         Box::pin(
             self.engine
@@ -143,10 +118,9 @@ impl TestServer {
             .get(&target.bucket, &target.key, None)
             .await;
         let version = found.unwrap().value;
-        let opening = self
-            .engine
-            .get(&target.bucket, &version, 0..version.len, None);
-        let mut download = opening.await.unwrap();
+        let range = 0..version.len;
+        let download = self.engine.get(&target.bucket, &version, range, None).await;
+        let mut download = download.unwrap();
         let mut content = Vec::new();
         while let Some(bytes) = download.next().await.unwrap() {
             content.extend_from_slice(&bytes);
@@ -267,52 +241,4 @@ impl Source for Body {
     fn declared(&self) -> DeclaredChecksums {
         DeclaredChecksums::default()
     }
-}
-
-/// Registers the disks, and makes them a placement group of the write pool.
-async fn add_disks(meta: &MetaClient, storage: &Storage) -> TopologyCache {
-    let ids: Vec<_> = storage.disks().iter().map(|disk| disk.id).collect();
-    let disks = ids.iter().map(|id| Disk {
-        id: *id,
-        node: STORAGE_NODE,
-        capacity_bytes: 1 << 30,
-        class: String::new(),
-        site: None,
-    });
-    let registration = RootMutation::RegisterStorage {
-        node: StorageNode {
-            id: STORAGE_NODE,
-            name: "storage".to_owned(),
-            address: String::new(),
-            admin_address: String::new(),
-            incarnation: 0,
-            location: cluster::Location::default(),
-        },
-        disks: disks.collect(),
-    };
-    meta.mutate_root(registration).await.unwrap();
-    let topology = TopologyCache::load(meta.clone()).await.unwrap();
-    if topology.current().pool(POOL).is_none() {
-        let creation = RootMutation::CreatePool {
-            id: POOL,
-            name: "default".to_owned(),
-            profile: Profile::new(2, 1).unwrap(),
-            cell_len: 64 << 10,
-            is_fallback: false,
-            disk_class: None,
-        };
-        meta.mutate_root(creation).await.unwrap();
-        meta.mutate_root(RootMutation::SetWritePool { pool: POOL })
-            .await
-            .unwrap();
-    }
-    let layout = topology.refresh().await.unwrap();
-    let groups = RootMutation::CreatePlacementGroups {
-        pool: POOL,
-        topology_epoch: layout.topology().epoch,
-        members: vec![ids],
-    };
-    meta.mutate_root(groups).await.unwrap();
-    topology.refresh().await.unwrap();
-    topology
 }

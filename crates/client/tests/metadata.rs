@@ -15,12 +15,13 @@ use cairn_client::{
     TopologyCache, Uploads,
 };
 use cairn_rpc::identity::{CallerCheck, CallerIdentity, META_CALLERS, Role};
-use cairn_rpc::in_process::{InProcess, Services, in_process};
+use cairn_rpc::in_process::{InProcess, in_process};
 use cairn_rpc::proto::meta::GroupStatus;
 use cairn_rpc::proto::meta::meta_server::MetaServer;
 use cairn_rpc::socket::{Dialer, listen};
 use cairn_runtime::{Metrics, SystemClock, Tasks};
-use cairn_testkit::metadata_service::{MetadataNode, MetadataService, NodeReply};
+use cairn_testkit::metadata_service::{self, MetadataNode, MetadataService, NodeReply};
+use cairn_testkit::topology::empty_topology;
 use cairn_types::account::{CanonicalId, IdentityPage};
 use cairn_types::cluster::{PlacementGroup, Topology};
 use cairn_types::etag::ETag;
@@ -163,13 +164,8 @@ impl MetadataNode for Node {
 fn nodes<const N: usize>(tasks: &Tasks, request_timeout: Duration) -> ([Node; N], MetaClient) {
     let nodes: [Node; N] = std::array::from_fn(|_| Node::default());
     let channels = (1..).zip(&nodes).map(|(id, node)| {
-        let (connection, incoming) = in_process();
-        let service = MetaServer::new(MetadataService(node.clone()));
-        let server = Services::new(&Metrics::new()).add_service(service);
-        tasks.spawn("serve", async move {
-            server.serve(incoming).await;
-        });
-        (NodeId::new(id), connection.channel())
+        let channel = metadata_service::serve(node.clone(), tasks);
+        (NodeId::new(id), channel)
     });
     let clock = SystemClock::shared();
     let client = MetaClient::new(caller(), channels.collect(), clock, request_timeout);
@@ -186,15 +182,7 @@ fn topology() -> Topology {
     Topology {
         cluster: CLUSTER,
         epoch: Epoch::new(7),
-        data_groups: Vec::new(),
-        nodes: Vec::new(),
-        disks: Vec::new(),
-        pools: Vec::new(),
-        placement_groups: Vec::new(),
-        meta_nodes: Vec::new(),
-        write_pool: PoolId::new(0),
-        maintenance: cairn_types::cluster::Maintenance::default(),
-        storage_classes: std::collections::BTreeMap::new(),
+        ..empty_topology()
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use cairn_access_admin::AccessAdmin;
 use cairn_access_admin::buckets::{BucketAdmin, BucketOptions};
@@ -19,7 +18,9 @@ use cairn_policy::context::Context;
 use cairn_policy::{Action, CanonicalId, Credential, Identity, SecretKey};
 use cairn_runtime::{Metrics, Tasks};
 use cairn_s3::dialect::Dialect;
-use cairn_testkit::catalog_node::{CLUSTER, CatalogNode, NODE, TimerClock, gateway, genesis};
+use cairn_testkit::catalog_node::TimerClock;
+use cairn_testkit::cluster;
+use cairn_testkit::topology::CLUSTER;
 use cairn_types::name::ObjectKey;
 use futures::future::BoxFuture;
 use tempfile::TempDir;
@@ -40,11 +41,8 @@ struct NoGateway;
 
 impl TestCluster {
     pub(crate) async fn start() -> Self {
-        let clock = TimerClock::shared();
         let tasks = Tasks::new();
-        let nodes = vec![(NODE, CatalogNode::new(clock.clone()).serve(&tasks))];
-        let meta = MetaClient::new(gateway(), nodes, clock, Duration::from_secs(30));
-        meta.mutate_root(genesis()).await.unwrap();
+        let meta = cluster::start(TimerClock::shared(), &tasks).await;
         Self {
             admin: admin(&meta),
             directory: tempfile::tempdir().unwrap(),

@@ -1,29 +1,21 @@
 //! Metadata node in the test's process that leads every group: the real state machine, without Raft and RocksDB.
+//!
+//! A node with faults is a [`MetadataNode`] of the test that wraps a [`CatalogNode`].
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_catalog::APPLY_VERSION;
-use cairn_rpc::channel::Channel;
-use cairn_rpc::identity::{CallerIdentity, Role};
-use cairn_rpc::in_process::{Services, in_process};
-use cairn_rpc::proto::meta::meta_server::MetaServer;
-use cairn_runtime::{Clock, Metrics, Mutex, SharedClock, Tasks, millis, random, timer_now};
-use cairn_types::id::{ClusterId, GroupId, NodeId};
-use cairn_types::namespace::{Command, MutationRequest, Query, Reply, RootMutation, View};
+use cairn_runtime::{Clock, Mutex, SharedClock, millis, random, timer_now};
+use cairn_types::id::GroupId;
+use cairn_types::namespace::{Command, MutationRequest, Query, Reply, View};
 use cairn_types::time::Timestamp;
 use tokio::time::Instant;
 use tonic::Status;
 
 use crate::BTreeStore;
-use crate::metadata_service::{MetadataNode, MetadataService, NodeReply};
-
-/// Id of the cluster that [`genesis`] creates.
-pub const CLUSTER: ClusterId = ClusterId::new(77);
-
-/// Id of the only node.
-pub const NODE: NodeId = NodeId::new(1);
+use crate::metadata_service::{MetadataNode, NodeReply};
 
 /// Time that a mutation takes. On a paused clock, it lets other tasks run between a read and the commit.
 const COMMIT_TIME: Duration = Duration::from_millis(1);
@@ -70,15 +62,6 @@ impl CatalogNode {
         }
     }
 
-    /// Serves the node until `tasks` is stopped, and returns a channel to it.
-    pub fn serve(self, tasks: &Tasks) -> Channel {
-        let (connection, incoming) = in_process();
-        let service = MetaServer::new(MetadataService(self));
-        let services = Services::new(&Metrics::new()).add_service(service);
-        tasks.spawn("metadata", services.serve(incoming));
-        connection.channel()
-    }
-
     /// Applies a mutation at once.
     ///
     /// # Panics
@@ -100,6 +83,29 @@ impl CatalogNode {
             index: *index,
         }
     }
+
+    /// Answers a query at once.
+    ///
+    /// # Panics
+    /// If the catalog cannot read a row that it has written.
+    pub fn read(&self, group: GroupId, query: &Query) -> NodeReply<View> {
+        let mut groups = self.groups.lock();
+        let Group { store, index } = groups.entry(group).or_default();
+        NodeReply {
+            result: cairn_catalog::query(store, group, query).expect("rows in memory are intact"),
+            index: *index,
+        }
+    }
+
+    /// Returns a copy of the rows of a group.
+    pub fn rows(&self, group: GroupId) -> BTreeStore {
+        self.groups.lock().entry(group).or_default().store.clone()
+    }
+
+    /// Replaces the rows of a group, as a restore does. The log index stays.
+    pub fn set_rows(&self, group: GroupId, rows: BTreeStore) {
+        self.groups.lock().entry(group).or_default().store = rows;
+    }
 }
 
 #[tonic::async_trait]
@@ -114,12 +120,7 @@ impl MetadataNode for CatalogNode {
     }
 
     async fn query(&self, group: GroupId, query: Query) -> Result<NodeReply<View>, Status> {
-        let mut groups = self.groups.lock();
-        let Group { store, index } = groups.entry(group).or_default();
-        Ok(NodeReply {
-            result: cairn_catalog::query(store, group, &query).expect("rows in memory are intact"),
-            index: *index,
-        })
+        Ok(self.read(group, &query))
     }
 }
 
@@ -138,19 +139,4 @@ impl Clock for TimerClock {
     fn monotonic(&self) -> Duration {
         timer_now() - self.start
     }
-}
-
-/// Returns the first mutation of a cluster with one data group.
-pub fn genesis() -> RootMutation {
-    RootMutation::Genesis {
-        cluster: CLUSTER,
-        data_group_count: 1,
-        region: "us-east-1".to_owned(),
-        members: Vec::new(),
-    }
-}
-
-/// Returns the identity with which clients call the node.
-pub fn gateway() -> CallerIdentity {
-    CallerIdentity::new(CLUSTER, NODE, Role::Gateway)
 }

@@ -2,7 +2,9 @@
 //! the replies.
 
 use cairn_rpc::batch::{self, BatchResponses};
-use cairn_rpc::proto::meta::meta_server::Meta;
+use cairn_rpc::channel::Channel;
+use cairn_rpc::in_process::{Services, in_process};
+use cairn_rpc::proto::meta::meta_server::{Meta, MetaServer};
 use cairn_rpc::proto::meta::{
     BackupStatus, BatchRequest, ChangeMembersRequest, ChangeMembersResponse, GroupStatus,
     HostedRequest, HostedResponse, IdentifyRequest, IdentifyResponse, IdentityBarrierRequest,
@@ -13,6 +15,7 @@ use cairn_rpc::proto::meta::{
     WatchFeedsRequest, WatchFeedsResponse, WatchIdentitiesRequest, WatchIdentitiesResponse,
     WatchLogRequest, WatchLogResponse, mutate_response, query_response,
 };
+use cairn_runtime::{Metrics, Tasks};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{MutationRequest, Query, Refusal, Reply, View};
 use tonic::{Request, Response, Status};
@@ -213,6 +216,15 @@ impl<N: MetadataNode> Meta for MetadataService<N> {
         self.0.transfer_leader().await?;
         Ok(Response::new(TransferLeaderResponse {}))
     }
+}
+
+/// Serves a node in the test's process until `tasks` is stopped, and returns a channel to it.
+pub fn serve(node: impl MetadataNode, tasks: &Tasks) -> Channel {
+    let (connection, incoming) = in_process();
+    let service = MetaServer::new(MetadataService(node));
+    let services = Services::new(&Metrics::new()).add_service(service);
+    tasks.spawn("metadata", services.serve(incoming));
+    connection.channel()
 }
 
 fn group(id: u32) -> Result<GroupId, Status> {

@@ -5,20 +5,16 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use cairn_catalog::{APPLY_VERSION, apply, query};
-use cairn_client::{Buckets, MetaClient};
-use cairn_rpc::identity::{CallerIdentity, Role};
-use cairn_rpc::in_process::{Services, in_process};
-use cairn_rpc::proto::meta::meta_server::MetaServer;
-use cairn_runtime::{ManualClock, Metrics, Tasks};
-use cairn_testkit::BTreeStore;
-use cairn_testkit::metadata_service::{MetadataNode, MetadataService, NodeReply};
-use cairn_types::cluster::MetaNode;
-use cairn_types::id::{BucketId, ClusterId, GroupId, NodeId};
+use cairn_client::Buckets;
+use cairn_runtime::{ManualClock, Tasks};
+use cairn_testkit::catalog_node::CatalogNode;
+use cairn_testkit::cluster::ClusterSetup;
+use cairn_testkit::metadata_service::{MetadataNode, NodeReply, serve};
+use cairn_testkit::topology::{NODE, meta_node};
+use cairn_types::id::{BucketId, GroupId};
 use cairn_types::namespace::quota::Usage;
 use cairn_types::namespace::{
-    Command, DataMutation, DataQuery, DataView, Mutation, MutationRequest, Query, Reply,
-    RootMutation, View,
+    DataMutation, DataQuery, DataView, Mutation, MutationRequest, Query, Reply, View,
 };
 use cairn_types::settings::Quota;
 use cairn_types::time::Timestamp;
@@ -28,7 +24,7 @@ use tonic::Status;
 
 pub(crate) const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 pub(crate) const LATE_READ_DELAY: Duration = Duration::from_millis(1_400);
-const DATA_GROUPS: u16 = 3;
+pub(crate) const DATA_GROUPS: u16 = 3;
 
 #[derive(Clone)]
 pub(crate) struct Cluster {
@@ -37,8 +33,7 @@ pub(crate) struct Cluster {
 }
 
 pub(crate) struct Groups {
-    /// Rows by group id.
-    pub(crate) stores: Vec<BTreeStore>,
+    pub(crate) node: CatalogNode,
     /// Usage above which no command may raise the total.
     pub(crate) limit: Usage,
     /// Total after each command.
@@ -54,8 +49,9 @@ pub(crate) struct Groups {
 
 impl Cluster {
     pub(crate) async fn start(seed: u64) -> (Self, Buckets) {
+        let clock = ManualClock::new(NOW);
         let groups = Groups {
-            stores: (0..=DATA_GROUPS).map(|_| BTreeStore::new()).collect(),
+            node: CatalogNode::new(clock.clone()),
             limit: Usage::limit_of(Quota::default()),
             totals: Vec::new(),
             violations: Vec::new(),
@@ -68,25 +64,14 @@ impl Cluster {
             tasks: Tasks::new(),
             groups: Arc::new(Mutex::new(groups)),
         };
-        let (connection, incoming) = in_process();
-        let service = MetaServer::new(MetadataService(cluster.clone()));
-        let server = Services::new(&Metrics::new()).add_service(service);
-        cluster.tasks.spawn("serve", server.serve(incoming));
-        let caller = CallerIdentity::new(ClusterId::new(1), NodeId::new(100), Role::Gateway);
-        let nodes = vec![(NodeId::new(1), connection.channel())];
-        let meta = MetaClient::new(
-            caller,
-            nodes,
-            ManualClock::new(NOW),
-            Duration::from_secs(10),
-        );
-        let genesis = RootMutation::Genesis {
-            cluster: ClusterId::new(1),
+        let setup = ClusterSetup {
             data_group_count: DATA_GROUPS,
-            region: "region".to_owned(),
-            members: vec![meta_node(1)],
+            members: vec![meta_node(NODE)],
+            request_timeout: Duration::from_secs(10),
+            ..ClusterSetup::default()
         };
-        meta.mutate_root(genesis).await.unwrap();
+        let channel = serve(cluster.clone(), &cluster.tasks);
+        let meta = setup.create(channel, clock).await;
         (cluster, Buckets::new(meta))
     }
 
@@ -113,10 +98,8 @@ impl Groups {
     /// Returns the sum of the counters of all buckets, without a look at any share.
     pub(crate) fn total(&self) -> Usage {
         let usages = self.buckets.iter().map(|&(group, bucket)| {
-            match self
-                .query(group, &Query::Data(DataQuery::Counters { bucket }))
-                .result
-            {
+            let query = Query::Data(DataQuery::Counters { bucket });
+            match self.node.read(group, &query).result {
                 Ok(View::Data(DataView::Counters(counters))) => counters.into(),
                 _ => Usage::ZERO,
             }
@@ -124,24 +107,11 @@ impl Groups {
         usages.sum()
     }
 
-    fn query(&self, group: GroupId, question: &Query) -> NodeReply<View> {
-        let result = query(&self.stores[usize::from(group.get())], group, question).unwrap();
-        NodeReply { result, index: 1 }
-    }
-
     fn apply(&mut self, group: GroupId, request: MutationRequest) -> NodeReply<Reply> {
         if let Mutation::Data(DataMutation::OpenBucket { bucket, .. }) = request.mutation {
             self.buckets.insert((group, bucket));
         }
-        let command = Command {
-            apply_version: APPLY_VERSION,
-            random: request.request.get(),
-            request,
-            proposed: NOW,
-            uptime: None,
-        };
-        let store = &mut self.stores[usize::from(group.get())];
-        let result = apply(store, group, &command).unwrap().result;
+        let reply = self.node.apply(group, request);
         let before = self.totals.last().copied().unwrap_or_default();
         let after = self.total();
         if after.bytes > before.bytes.max(self.limit.bytes)
@@ -150,7 +120,7 @@ impl Groups {
             self.violations.push(after);
         }
         self.totals.push(after);
-        NodeReply { result, index: 1 }
+        reply
     }
 }
 
@@ -179,17 +149,6 @@ impl MetadataNode for Cluster {
             sleep(LATE_READ_DELAY).await;
         }
         self.delay().await;
-        Ok(self.groups().query(group, &query))
-    }
-}
-
-pub(crate) fn meta_node(id: u64) -> MetaNode {
-    MetaNode {
-        id: NodeId::new(id),
-        name: "meta".to_owned(),
-        address: "127.0.0.1:1".to_owned(),
-        admin_address: String::new(),
-        incarnation: 0,
-        is_voter: true,
+        Ok(self.groups().node.read(group, &query))
     }
 }

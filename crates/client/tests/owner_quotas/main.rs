@@ -11,9 +11,10 @@ use std::time::Duration;
 
 use cairn_catalog::{audit, restore_root, restore_shares, stored_buckets};
 use cairn_client::{Accounts, Buckets, MutateError, Objects, Quotas};
+use cairn_testkit::topology::meta_node;
 use cairn_types::account::{Account, CanonicalId};
 use cairn_types::etag::ETag;
-use cairn_types::id::{Epoch, GroupId};
+use cairn_types::id::{Epoch, GroupId, NodeId};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::WriteCondition;
 use cairn_types::namespace::quota::Usage;
@@ -22,7 +23,7 @@ use cairn_types::object::{Content, NewObject, ObjectHeaders};
 use cairn_types::settings::{InitialSettings, ObjectSettings, Quota};
 use futures::future::join_all;
 
-use crate::cluster::{Cluster, LATE_READ_DELAY, NOW, meta_node};
+use crate::cluster::{Cluster, DATA_GROUPS, LATE_READ_DELAY, NOW};
 
 /// Owner of all buckets of a cluster. Its buckets 0, 1 and 2 start in different groups.
 struct Owner {
@@ -189,8 +190,8 @@ impl Owner {
     fn audit(&self) {
         let groups = self.cluster.groups();
         assert_eq!(groups.violations, []);
-        for store in &groups.stores {
-            assert_eq!(audit(store).unwrap(), []);
+        for group in (0..=DATA_GROUPS).map(GroupId::new) {
+            assert_eq!(audit(&groups.node.rows(group)).unwrap(), []);
         }
     }
 }
@@ -298,27 +299,27 @@ async fn new_account_inherits_neither_quota_nor_allowance_of_its_namesake() {
 
 #[tokio::test(start_paused = true)]
 async fn quota_is_exact_after_a_restore_of_groups_from_different_times() {
-    for outdated in 0..4 {
+    for outdated in (0..=DATA_GROUPS).map(GroupId::new) {
         let owner = Owner::new(0).await;
         owner.limit(bytes(100)).await;
         assert!(owner.fits(0, 0, 100).await);
         owner.delete(0, 0).await.unwrap();
-        let copy = owner.cluster.groups().stores[outdated].clone();
+        let node = owner.cluster.groups().node.clone();
+        let copy = node.rows(outdated);
         assert!(owner.fits(1, 0, 60).await);
-        let room = {
-            let mut groups = owner.cluster.groups();
-            groups.stores[outdated] = copy;
-            let (root, data) = groups.stores.split_first_mut().unwrap();
-            let ids = || (1..=3).map(GroupId::new);
-            let stored = ids()
-                .zip(&*data)
-                .flat_map(|(id, store)| stored_buckets(store, id).unwrap());
-            restore_root(root, meta_node(2), stored.collect(), "root", NOW).unwrap();
-            for (id, store) in ids().zip(data) {
-                restore_shares(store, id, root).unwrap();
-            }
-            100 - groups.total().bytes
-        };
+        node.set_rows(outdated, copy);
+        let ids = || (1..=DATA_GROUPS).map(GroupId::new);
+        let stored = ids().flat_map(|id| stored_buckets(&node.rows(id), id).unwrap());
+        let mut root_rows = node.rows(GroupId::ROOT);
+        let member = meta_node(NodeId::new(2));
+        restore_root(&mut root_rows, member, stored.collect(), "root", NOW).unwrap();
+        for id in ids() {
+            let mut rows = node.rows(id);
+            restore_shares(&mut rows, id, &root_rows).unwrap();
+            node.set_rows(id, rows);
+        }
+        node.set_rows(GroupId::ROOT, root_rows);
+        let room = 100 - owner.cluster.groups().total().bytes;
         for bucket in 0..3 {
             assert!(!owner.fits(bucket, 1, room + 1).await, "{outdated}");
         }

@@ -1,6 +1,7 @@
 //! Creation and deletion of buckets, interrupted steps, and outdated cache entries.
 
 use cairn_client::{Blobs, MutateError, QueryError};
+use cairn_testkit::wait::soon;
 use cairn_types::etag::ETag;
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::name::BucketName;
@@ -8,7 +9,7 @@ use cairn_types::namespace::root::{BucketEntry, BucketState};
 use cairn_types::namespace::{DataMutation, Mutation, Refusal, Reply, RootMutation, RootReply};
 use cairn_types::settings::{Quota, SettingChange};
 
-use super::cluster::{Cluster, Pieces, Setup, pattern, until};
+use super::cluster::{Cluster, Pieces, Setup, pattern};
 use super::copies::create_upload;
 use super::puts::md5;
 
@@ -179,7 +180,7 @@ async fn staged_body_is_copied_to_the_group_of_a_recreated_bucket() {
     }
     let (blob, _) = cluster.blob_of("key").await;
     assert_eq!(blob.group(), newer.ranges[0].group);
-    until("the blobs of the old group are removed", async || {
+    soon("the blobs of the old group are removed", async || {
         cluster.disks.live_count() == 6
     })
     .await;
@@ -277,7 +278,7 @@ async fn shards_of_a_write_above_the_quota_are_removed() {
 
     assert!(cluster.put("too-much", &pattern(300_000)).await.is_err());
 
-    until("the shards of the refused write are removed", async || {
+    soon("the shards of the refused write are removed", async || {
         cluster.disks.live_count() == 6
     })
     .await;

@@ -6,37 +6,34 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::{Buckets, MetaClient, MutateError, Peers, ShardClient, TopologyCache};
+use cairn_client::{Buckets, MetaClient, MutateError, ShardClient, TopologyCache};
 use cairn_crypto::DataKey;
 use cairn_engine::{
     BodyLength, Config, CopyFrom, DeclaredChecksums, Dependencies, Download, Engine,
     ObjectMetadata, ReadError, Source, StageError, StageOptions, Target, stored_bodies,
 };
 use cairn_rpc::channel::Channel;
-use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::{Services, in_process};
-use cairn_rpc::proto::meta::meta_server::MetaServer;
 use cairn_rpc::proto::storage::compute_server::ComputeServer;
 use cairn_rpc::proto::storage::storage_server::StorageServer;
-use cairn_rpc::socket::{Dialer, connect, listen};
+use cairn_rpc::socket::{connect, listen};
 use cairn_runtime::{CpuPool, Metrics, SystemClock, Tasks};
-use cairn_testkit::metadata_service::MetadataService;
-use cairn_types::cluster::{Disk, Location, Profile, StorageNode};
+use cairn_testkit::cluster::{ClusterSetup, add_write_group, shard_client};
+use cairn_testkit::metadata_service;
+use cairn_testkit::topology::registration;
+use cairn_testkit::wait::soon;
+use cairn_types::cluster::Profile;
 use cairn_types::encryption::{Encryption, EncryptionMode};
-use cairn_types::id::{BlobId, ClusterId, DiskId, Epoch, GroupId, NodeId, PoolId};
+use cairn_types::id::{BlobId, DiskId, NodeId};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::{Committed, WriteCondition};
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::namespace::{Mutation, RootMutation};
 use cairn_types::object::{Content, ObjectHeaders, ObjectVersion};
 use cairn_types::outcome::Outcome;
 
 use super::compute_node::ComputeNode;
 use super::disks::Disks;
 use super::metadata_node::InMemoryMetadata;
-
-const CLUSTER: ClusterId = ClusterId::new(77);
-const NODE: NodeId = NodeId::new(1);
 
 /// Options of a test cluster.
 #[derive(Clone)]
@@ -131,33 +128,30 @@ impl Cluster {
         let compute = ComputeNode::new(disks.clone());
         let (connection, incoming) = in_process();
         let server = Services::new(&metrics)
-            .add_service(MetaServer::new(MetadataService(metadata.clone())))
             .add_service(ComputeServer::new(compute.clone()))
             .add_service(storage_server(&disks));
-        tasks.spawn("serve", async move {
-            server.serve(incoming).await;
-        });
-        let caller = CallerIdentity::new(CLUSTER, NODE, Role::Gateway);
-        let meta = MetaClient::new(
-            caller.clone(),
-            vec![(NODE, connection.channel())],
-            clock.clone(),
-            Duration::from_secs(2),
-        );
-        create_topology(&meta, &setup, profile, &ids).await;
-        let topology = TopologyCache::load(meta.clone()).await.unwrap();
+        tasks.spawn("serve", server.serve(incoming));
+        let cluster = ClusterSetup {
+            data_group_count: 2,
+            request_timeout: Duration::from_secs(2),
+            ..ClusterSetup::default()
+        };
+        let metadata_channel = metadata_service::serve(metadata.clone(), &tasks);
+        let meta = cluster.create(metadata_channel, clock.clone()).await;
+        register_nodes(&meta, setup.node_count, &ids).await;
+        let members = &ids[..profile.width()];
+        let topology = add_write_group(&meta, profile, setup.cell_len, members).await;
         let channel = if setup.has_remote_disks {
             serve_on_socket(&disks, &tasks).await
         } else {
             connection.channel()
         };
         let channels = (1..=setup.node_count).map(|node| (NodeId::new(node), channel.clone()));
-        let peers = Peers::new(caller, Dialer::new(&metrics), channels);
-        let shards = ShardClient::new(peers, topology.clone(), clock.clone());
+        let shards = shard_client(&topology, channels, clock.clone(), &metrics);
         if let Some(read_grace) = setup.read_grace {
             disks.set_read_grace(read_grace);
             shards.watch(&tasks);
-            until("the disks report their grace", async || {
+            soon("the disks report their grace", async || {
                 shards.read_grace() == Some(read_grace)
             })
             .await;
@@ -342,67 +336,15 @@ pub(crate) fn disk(shard: u8) -> DiskId {
     DiskId::new(u128::from(shard) + 1)
 }
 
-async fn create_topology(meta: &MetaClient, setup: &Setup, profile: Profile, disks: &[DiskId]) {
-    let pool = PoolId::new(1);
-    let register = |node: u64| {
-        let id = NodeId::new(node);
-        let owners = (1..=setup.node_count).cycle();
+/// Registers the nodes 1, 2, …, which get the disks in turn.
+async fn register_nodes(meta: &MetaClient, node_count: u64, disks: &[DiskId]) {
+    for node in 1..=node_count {
+        let owners = (1..=node_count).cycle();
         let own = disks.iter().zip(owners).filter(|(_, owner)| *owner == node);
-        let own = own.map(|(disk, _)| Disk {
-            id: *disk,
-            node: id,
-            capacity_bytes: 1 << 40,
-            class: String::new(),
-            site: None,
-        });
-        RootMutation::RegisterStorage {
-            node: StorageNode {
-                id,
-                name: format!("storage-{node}"),
-                address: String::new(),
-                admin_address: String::new(),
-                incarnation: 0,
-                location: Location::default(),
-            },
-            disks: own.collect(),
-        }
-    };
-    let mutations = [
-        RootMutation::Genesis {
-            cluster: CLUSTER,
-            data_group_count: 2,
-            region: "test".to_owned(),
-            members: Vec::new(),
-        },
-        RootMutation::CreatePool {
-            id: pool,
-            name: "default".to_owned(),
-            profile,
-            cell_len: setup.cell_len,
-            is_fallback: false,
-            disk_class: None,
-        },
-        RootMutation::SetWritePool { pool },
-    ];
-    for mutation in mutations
-        .into_iter()
-        .chain((1..=setup.node_count).map(register))
-    {
-        let mutation = Mutation::Root(mutation);
-        meta.mutate(GroupId::ROOT, mutation).await.unwrap();
+        let own: Vec<_> = own.map(|(disk, _)| *disk).collect();
+        let mutation = registration(NodeId::new(node), &own, 1 << 40);
+        meta.mutate_root(mutation).await.unwrap();
     }
-    let epoch: Epoch = {
-        let cache = TopologyCache::load(meta.clone()).await.unwrap();
-        cache.current().topology().epoch
-    };
-    let groups = RootMutation::CreatePlacementGroups {
-        pool,
-        topology_epoch: epoch,
-        members: vec![disks[..profile.width()].to_vec()],
-    };
-    meta.mutate(GroupId::ROOT, Mutation::Root(groups))
-        .await
-        .unwrap();
 }
 
 pub(crate) async fn read(mut download: Download) -> Result<Vec<u8>, ReadError> {
@@ -472,17 +414,6 @@ impl Source for Pieces {
     }
 }
 
-/// Waits until a condition holds, for 10 seconds at most.
-pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    for _ in 0..1000 {
-        if holds().await {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-    panic!("timed out waiting until {what}");
-}
-
 fn storage_server(disks: &Disks) -> StorageServer<Disks> {
     StorageServer::new(disks.clone()).max_decoding_message_size(cairn_rpc::server::MAX_MESSAGE_LEN)
 }
@@ -491,7 +422,8 @@ async fn serve_on_socket(disks: &Disks, tasks: &Tasks) -> Channel {
     let metrics = Metrics::new();
     let (address, incoming) = listen("127.0.0.1:0", &metrics).await.unwrap();
     let router = cairn_rpc::server::builder(&metrics).add_service(storage_server(disks));
-    let serving = cairn_rpc::server::serve(router, incoming);
-    tasks.spawn("serve disks", async move { serving.await.unwrap() });
+    tasks.spawn("serve disks", async move {
+        cairn_rpc::server::serve(router, incoming).await.unwrap();
+    });
     connect(&address.to_string()).unwrap()
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cairn_client::uploads::Completion;
 use cairn_engine::{CopyFrom, ObjectMetadata, ReadError, Source, StageOptions, Target};
+use cairn_testkit::wait::soon;
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::id::UploadId;
 use cairn_types::name::ObjectKey;
@@ -11,7 +12,7 @@ use cairn_types::namespace::data::{CompletedPart, RequestedBytes, UploadKey, Wri
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Content, NewUpload, ObjectHeaders};
 
-use super::cluster::{Cluster, Pieces, Setup, pattern, read, until};
+use super::cluster::{Cluster, Pieces, Setup, pattern, read};
 
 const MIB: usize = 1024 * 1024;
 
@@ -163,7 +164,7 @@ async fn read_of_a_multipart_object_that_was_replaced_is_superseded() {
     upload(&cluster, "key", &[5 * MIB, 10]).await;
     let record = cluster.record("key").await;
     cluster.put("key", b"newer").await.unwrap();
-    until("the parts are removed", async || {
+    soon("the parts are removed", async || {
         cluster.put("other", b"other").await.unwrap();
         let download = cluster
             .engine

@@ -3,6 +3,7 @@
 use cairn_client::MutateError;
 use cairn_crypto::DataKey;
 use cairn_engine::{CopyFrom, ObjectMetadata, ReadError, StageError, StageOptions};
+use cairn_testkit::wait::soon;
 use cairn_types::encryption::{
     EncryptionMode, KmsParameters, PACKAGE_PLAIN_LEN as PACKAGE, encrypted_len,
 };
@@ -11,7 +12,7 @@ use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{WriteCondition, extents};
 use cairn_types::object::{Content, ObjectVersion};
 
-use super::cluster::{Cluster, Pieces, Setup, WriteError, disk, pattern, read, until};
+use super::cluster::{Cluster, Pieces, Setup, WriteError, disk, pattern, read};
 use super::copies::{create_upload, upload};
 use super::disks::DiskFault;
 use super::puts::md5;
@@ -89,7 +90,7 @@ async fn bodies_of_known_and_unknown_length_read_back_with_any_cell_length() {
             assert_range(&cluster, &bytes, len / 3, len - len / 5).await;
         }
         let used = cluster.metrics.gauge("cairn_engine_budget_used_bytes", &[]);
-        until("all memory is returned", async || used.get() == 0).await;
+        soon("all memory is returned", async || used.get() == 0).await;
     }
 }
 
@@ -166,7 +167,7 @@ async fn blob_is_encrypted_again_for_a_retry() {
     let committed = cluster.put("key", &bytes).await.unwrap();
     assert_eq!(committed.etag, ETag::from_md5(md5(&bytes)));
     assert_range(&cluster, &bytes, 0, bytes.len()).await;
-    until("the first attempt is abandoned", async || {
+    soon("the first attempt is abandoned", async || {
         cluster.counter("cairn_engine_abandoned_blobs_total") > 0
     })
     .await;
@@ -237,7 +238,7 @@ async fn damage_in_cells_that_were_read_ahead_is_replaced_or_ends_the_download()
         let altered = cluster.get_range("key", first as u64, bytes.len() as u64);
         assert!(matches!(altered.await, Err(ReadError::Decrypt(_))));
         let used = cluster.metrics.gauge("cairn_engine_budget_used_bytes", &[]);
-        until("all memory is returned", async || used.get() == 0).await;
+        soon("all memory is returned", async || used.get() == 0).await;
     }
 }
 

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use cairn_engine::ReadError;
+use cairn_testkit::wait::soon;
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::object::Content;
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
 
-use super::cluster::{Cluster, Setup, disk, pattern, read, until};
+use super::cluster::{Cluster, Setup, disk, pattern, read};
 use super::disks::DiskFault;
 
 /// Object lengths around the boundaries of cells (64 KiB) and stripes (4 data cells).
@@ -176,7 +177,7 @@ async fn read_waits_for_unavailable_disks_until_the_disk_timeout() {
     set_unavailable(&cluster, [0, 1, 2, 3], true);
     let before = cluster.disks.request_count();
     let back = async {
-        until("every disk has received a request", async || {
+        soon("every disk has received a request", async || {
             cluster.disks.request_count() >= before + 12
         })
         .await;
@@ -315,7 +316,7 @@ async fn hanging_disk_is_avoided_but_disks_that_hang_together_are_not() {
     }
 
     delay(3, Duration::from_mins(1));
-    until("the hanging disk is avoided", async || {
+    soon("the hanging disk is avoided", async || {
         forty_reads().await;
         !cluster.shards.is_readable(disk(3))
     })
@@ -361,7 +362,7 @@ async fn assert_download_survives_replacement(setup: Setup) {
         .get(&cluster.bucket, &record, 0..record.len, cluster.key());
     let download = download.await.unwrap();
     cluster.put("key", b"other").await.unwrap();
-    until("the blob is pinned on all disks", async || {
+    soon("the blob is pinned on all disks", async || {
         cluster.disks.pin_count() == 6
     })
     .await;
@@ -383,7 +384,7 @@ async fn dropped_download_returns_its_memory() {
     assert!(used.get() > 0);
     drop(download);
     drop(first);
-    until("the memory is returned", async || used.get() == 0).await;
+    soon("the memory is returned", async || used.get() == 0).await;
 }
 
 #[tokio::test]

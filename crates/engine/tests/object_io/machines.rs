@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use cairn_testkit::wait::soon;
 use cairn_types::namespace::data::extents;
 
-use super::cluster::{Cluster, Setup, disk, pattern, until};
+use super::cluster::{Cluster, Setup, disk, pattern};
 use super::disks::DiskFault;
 
 /// Lengths of a narrow blob, of a wide blob with one stripe, and of a blob with many stripes.
@@ -69,7 +70,7 @@ async fn long_write_that_loses_a_disk_midway_is_rewritten_before_its_commit() {
         cluster.put("key", &bytes).await.unwrap();
         assert_survives_each_node(&cluster, &bytes).await;
         cluster.disks.set_fault(disk(0), DiskFault::default());
-        until("only the copy in 2+2 is left", async || {
+        soon("only the copy in 2+2 is left", async || {
             cluster.disks.live_count() == 4
         })
         .await;

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_engine::CopyFrom;
+use cairn_testkit::wait::soon;
 use cairn_types::object::Content;
 
-use super::cluster::{Cluster, Setup, disk, pattern, until};
+use super::cluster::{Cluster, Setup, disk, pattern};
 use super::disks::DiskFault;
 
 const CELL: usize = 64 * 1024;
@@ -64,7 +65,7 @@ async fn slow_readers_do_not_block_other_requests() {
         }
         assert!(got == large);
     }
-    until("all memory is returned", async || used(&cluster) == 0).await;
+    soon("all memory is returned", async || used(&cluster) == 0).await;
 }
 
 #[tokio::test]
@@ -93,7 +94,7 @@ async fn few_reads_are_hedged_when_all_disks_are_slow() {
         cluster.disks.request_count() - before
     };
     // Reads until the client has marked the disks as slow and has used up its saved hedge tokens.
-    until("the data disks count as slow", async || {
+    soon("the data disks count as slow", async || {
         many(50).await;
         !(0..8).any(|shard| cluster.shards.is_readable(disk(shard)))
     })
@@ -113,7 +114,7 @@ async fn background_read_is_not_hedged_and_takes_no_memory_of_clients() {
     let cluster = Cluster::start(setup).await;
     let body = pattern(32 * CELL);
     cluster.put("key", &body).await.unwrap();
-    until("the write has returned its memory", async || {
+    soon("the write has returned its memory", async || {
         used(&cluster) == 0
     })
     .await;
@@ -146,7 +147,7 @@ async fn degraded_read_reserves_memory_for_all_its_cells() {
     .await;
     let object = pattern(8 * CELL);
     cluster.put("key", &object).await.unwrap();
-    until("all memory is returned", async || used(&cluster) == 0).await;
+    soon("all memory is returned", async || used(&cluster) == 0).await;
     let unavailable = DiskFault {
         is_unavailable: true,
         ..DiskFault::default()
@@ -160,7 +161,7 @@ async fn degraded_read_reserves_memory_for_all_its_cells() {
     let before = cluster.disks.request_count();
     let reading = cluster.get_range("key", 0, 1_000);
     let watching = async {
-        until("eight other cells are requested", async || {
+        soon("eight other cells are requested", async || {
             cluster.disks.request_count() >= before + 9
         })
         .await;
@@ -169,7 +170,7 @@ async fn degraded_read_reserves_memory_for_all_its_cells() {
     let (got, most) = tokio::join!(reading, watching);
     assert!(got.unwrap() == object[..1_000]);
     assert!(most >= bytes(9 * CELL), "{most} bytes reserved");
-    until("all memory is returned", async || used(&cluster) == 0).await;
+    soon("all memory is returned", async || used(&cluster) == 0).await;
 }
 
 #[tokio::test]
@@ -191,7 +192,7 @@ async fn degraded_reads_larger_than_the_budget_run_one_after_the_other() {
     for got in reads.expect("no read waits for ever") {
         assert!(got.unwrap() == object);
     }
-    until("all memory is returned", async || used(&cluster) == 0).await;
+    soon("all memory is returned", async || used(&cluster) == 0).await;
 }
 
 #[tokio::test]
@@ -199,7 +200,7 @@ async fn copy_reserves_memory_for_reading_and_writing() {
     let cluster = Cluster::start(Setup::default()).await;
     let object = pattern(4 * CELL);
     cluster.put("original", &object).await.unwrap();
-    until("all memory is returned", async || used(&cluster) == 0).await;
+    soon("all memory is returned", async || used(&cluster) == 0).await;
     let original = CopyFrom {
         bucket: Arc::clone(&cluster.bucket),
         version: cluster.record("original").await,
@@ -214,7 +215,7 @@ async fn copy_reserves_memory_for_reading_and_writing() {
     let before = cluster.disks.request_count();
     let copying = cluster.copy(&original, "copy");
     let watching = async {
-        until("the copy has started to read", async || {
+        soon("the copy has started to read", async || {
             cluster.disks.request_count() >= before + 4
         })
         .await;
@@ -224,5 +225,5 @@ async fn copy_reserves_memory_for_reading_and_writing() {
     copied.unwrap();
     assert!(most >= bytes(2 * 4 * CELL), "{most} bytes reserved");
     assert!(cluster.get("copy").await.unwrap() == object);
-    until("all memory is returned", async || used(&cluster) == 0).await;
+    soon("all memory is returned", async || used(&cluster) == 0).await;
 }

@@ -1,16 +1,13 @@
-//! Metadata node that leads every group: the real state machine in memory, without Raft.
+//! Metadata node that logs its mutations, and can be unavailable or lose its replies.
 
-use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use cairn_runtime::{SharedClock, random};
-use cairn_testkit::BTreeStore;
+use cairn_runtime::SharedClock;
+use cairn_testkit::catalog_node::CatalogNode;
 use cairn_testkit::metadata_service::{MetadataNode, NodeReply};
 use cairn_types::id::GroupId;
-use cairn_types::namespace::{
-    Command, DataMutation, Mutation, MutationRequest, Query, Reply, View,
-};
+use cairn_types::namespace::{DataMutation, Mutation, MutationRequest, Query, Reply, View};
 use tonic::Status;
 
 #[derive(Clone)]
@@ -19,10 +16,7 @@ pub(crate) struct InMemoryMetadata {
 }
 
 struct SharedNode {
-    groups: Mutex<HashMap<GroupId, BTreeStore>>,
-    clock: SharedClock,
-    apply_version: u32,
-    index: AtomicU64,
+    catalog: CatalogNode,
     /// Kinds of the received mutations, in order.
     log: Mutex<Vec<&'static str>>,
     loses_replies: AtomicBool,
@@ -33,10 +27,7 @@ impl InMemoryMetadata {
     pub(crate) fn new(clock: SharedClock, apply_version: u32) -> Self {
         Self {
             shared: Arc::new(SharedNode {
-                groups: Mutex::default(),
-                clock,
-                apply_version,
-                index: AtomicU64::new(0),
+                catalog: CatalogNode::new(clock).with_apply_version(apply_version),
                 log: Mutex::default(),
                 loses_replies: AtomicBool::new(false),
                 is_unavailable: AtomicBool::new(false),
@@ -85,32 +76,16 @@ impl MetadataNode for InMemoryMetadata {
         let mut log = self.shared.log.lock().unwrap();
         log.push(kind(&request.mutation));
         drop(log);
-        let command = Command {
-            apply_version: self.shared.apply_version,
-            request,
-            proposed: self.shared.clock.now(),
-            uptime: None,
-            random: random::u128(),
-        };
-        let mut groups = self.shared.groups.lock().unwrap();
-        let applied = cairn_catalog::apply(groups.entry(group).or_default(), group, &command);
+        let reply = self.shared.catalog.apply(group, request);
         if self.shared.loses_replies.load(Ordering::SeqCst) {
             return Err(Status::internal("the reply is lost"));
         }
-        Ok(NodeReply {
-            result: applied.unwrap().result,
-            index: self.shared.index.fetch_add(1, Ordering::SeqCst) + 1,
-        })
+        Ok(reply)
     }
 
     async fn query(&self, group: GroupId, query: Query) -> Result<NodeReply<View>, Status> {
         self.check_available()?;
-        let mut groups = self.shared.groups.lock().unwrap();
-        let store = groups.entry(group).or_default();
-        Ok(NodeReply {
-            result: cairn_catalog::query(store, group, &query).unwrap(),
-            index: self.shared.index.load(Ordering::SeqCst),
-        })
+        Ok(self.shared.catalog.read(group, &query))
     }
 }
 

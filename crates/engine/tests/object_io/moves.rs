@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use cairn_client::TopologyCache;
 use cairn_engine::{CopyFrom, Download, ReadError};
+use cairn_testkit::wait::soon;
 use cairn_types::cluster::{DiskCondition, DiskHealth, PlacementGroup};
 use cairn_types::id::{BlobId, DiskId};
 use cairn_types::namespace::MaintenanceMutation;
 
-use super::cluster::{Cluster, Setup, disk, pattern, read, until};
+use super::cluster::{Cluster, Setup, disk, pattern, read};
 use super::disks::DiskFault;
 use super::reductions::check_sum;
 
@@ -197,7 +198,7 @@ async fn download_of_a_replaced_object_stays_pinned_on_a_former_member() {
     moving.open(0, disk(1)).await;
     moving.close(0).await;
     moving.refresh().await;
-    until("the former member has a pin", async || {
+    soon("the former member has a pin", async || {
         cluster.disks.is_pinned(disk(0), moving.blob)
     })
     .await;

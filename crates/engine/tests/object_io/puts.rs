@@ -5,6 +5,7 @@ use std::time::Duration;
 use cairn_client::shards::ShardHeader;
 use cairn_client::{MutateError, TopologyCache};
 use cairn_engine::{ObjectMetadata, StageError};
+use cairn_testkit::wait::soon;
 use cairn_types::etag::ETag;
 use cairn_types::id::{BlobId, Epoch};
 use cairn_types::namespace::Refusal;
@@ -12,7 +13,7 @@ use cairn_types::namespace::data::WriteCondition;
 use cairn_types::object::Content;
 use cairn_types::outcome::Outcome;
 
-use super::cluster::{Cluster, Cut, End, Pieces, Setup, WriteError, disk, pattern, until};
+use super::cluster::{Cluster, Cut, End, Pieces, Setup, WriteError, disk, pattern};
 use super::disks::DiskFault;
 
 pub(crate) fn md5(bytes: &[u8]) -> [u8; 16] {
@@ -130,7 +131,7 @@ async fn body_that_differs_from_its_declaration_creates_no_object_and_leaves_no_
             assert!(!cluster.exists("key").await);
         }
     }
-    until("the shards are removed", async || {
+    soon("the shards are removed", async || {
         cluster.disks.live_count() == 0
     })
     .await;
@@ -163,16 +164,16 @@ async fn disconnected_client_leaves_no_object_shards_or_reserved_memory() {
         "the write waits for the rest of the body"
     );
 
-    until("the blob is condemned", async || {
+    soon("the blob is condemned", async || {
         cluster.metadata.has_received("condemn")
     })
     .await;
-    until("the shards are removed", async || {
+    soon("the shards are removed", async || {
         cluster.disks.live_count() == 0
     })
     .await;
     assert!(!cluster.exists("key").await);
-    until("the memory is returned", async || {
+    soon("the memory is returned", async || {
         let used = cluster.metrics.gauge("cairn_engine_budget_used_bytes", &[]);
         used.get() == 0
     })
@@ -323,7 +324,7 @@ async fn write_without_quorum_fails_and_leaves_no_object_or_shards() {
     for shard in [1, 3] {
         cluster.disks.set_fault(disk(shard), DiskFault::default());
     }
-    until("the shards are removed", async || {
+    soon("the shards are removed", async || {
         cluster.disks.live_count() == 0
     })
     .await;
@@ -450,7 +451,7 @@ async fn retried_writes_do_not_wait_for_each_others_memory() {
         assert_eq!(cluster.get(key).await.unwrap(), bytes);
     }
     let used = cluster.metrics.gauge("cairn_engine_budget_used_bytes", &[]);
-    until("all memory is returned", async || used.get() == 0).await;
+    soon("all memory is returned", async || used.get() == 0).await;
 }
 
 #[tokio::test]
@@ -492,7 +493,7 @@ async fn blobs_of_a_commit_with_unknown_outcome_are_kept_if_it_was_applied() {
     ));
     cluster.metadata.lose_replies(false);
 
-    until("the engine tries to condemn the blob", async || {
+    soon("the engine tries to condemn the blob", async || {
         cluster.metadata.has_received("condemn")
     })
     .await;
@@ -508,7 +509,7 @@ async fn refused_commit_leaves_no_object_or_shards() {
     let error = cluster.put("key", &pattern(300_000)).await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::Refused);
     cluster.metadata.set_unavailable(false);
-    until("the shards are removed", async || {
+    soon("the shards are removed", async || {
         cluster.disks.live_count() == 0
     })
     .await;
@@ -565,7 +566,7 @@ async fn bodies_in_flight_stay_within_the_memory_budget() {
     for key in &keys {
         assert!(cluster.get(key).await.unwrap() == bytes);
     }
-    until("all memory is returned", async || used.get() == 0).await;
+    soon("all memory is returned", async || used.get() == 0).await;
 }
 
 #[tokio::test]
@@ -584,7 +585,7 @@ async fn slow_clients_do_not_block_other_writes() {
         cluster.write("key", 5_000_000, stalled)
     });
     let others = async {
-        until("all slow writes have begun", async || {
+        soon("all slow writes have begun", async || {
             used.get() >= 12 * 256 * 1024
         })
         .await;
@@ -597,7 +598,7 @@ async fn slow_clients_do_not_block_other_writes() {
         () = others => {}
     }
     assert!(cluster.get("other").await.unwrap() == pattern(5_000_000));
-    until("all memory is returned", async || used.get() == 0).await;
+    soon("all memory is returned", async || used.get() == 0).await;
 }
 
 #[tokio::test]
@@ -621,8 +622,8 @@ async fn memory_for_a_stalled_disk_is_returned_while_the_write_waits_for_its_cli
     let slow = cluster.write("key", len + 1, stalled);
     let used = cluster.metrics.gauge("cairn_engine_budget_used_bytes", &[]);
     let others = async {
-        until("the write has begun", async || used.get() > 0).await;
-        until("all memory is returned", async || used.get() == 0).await;
+        soon("the write has begun", async || used.get() > 0).await;
+        soon("all memory is returned", async || used.get() == 0).await;
     };
     tokio::select! {
         _ = slow => unreachable!("the client stalls"),
@@ -648,7 +649,7 @@ async fn write_without_memory_is_rejected_before_its_body_is_read() {
     let first = cluster.put("key", &bytes);
     let second = async {
         let used = cluster.metrics.gauge("cairn_engine_budget_used_bytes", &[]);
-        until("the first write holds a stripe", async || {
+        soon("the first write holds a stripe", async || {
             used.get() >= 300_000
         })
         .await;

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use cairn_engine::Download;
 use cairn_runtime::timer_now;
+use cairn_testkit::wait::soon;
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::object::ObjectVersion;
 use futures::future::join_all;
 
-use super::cluster::{Cluster, Setup, disk, pattern, read, until};
+use super::cluster::{Cluster, Setup, disk, pattern, read};
 use super::disks::DiskFault;
 
 const CELL: usize = 128 * 1024;
@@ -65,7 +66,7 @@ impl StoredObject {
 
     async fn use_hard_disks(&self) {
         self.cluster.disks.report_hard_disks();
-        until("the engine has the report", async || {
+        soon("the engine has the report", async || {
             self.cluster.shards.seeks_slowly(disk(0))
         })
         .await;
@@ -86,7 +87,7 @@ impl StoredObject {
     }
 
     async fn await_no_reservations(&self) {
-        until("all memory is returned", async || self.used_len() == 0).await;
+        soon("all memory is returned", async || self.used_len() == 0).await;
     }
 
     /// Consumes `len` bytes, and takes `cell_time` for each cell. Returns the most memory that was reserved meanwhile.

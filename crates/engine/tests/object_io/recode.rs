@@ -1,6 +1,7 @@
 //! Re-encoding of committed blobs.
 
 use cairn_engine::{RecodeError, Recoded};
+use cairn_testkit::wait::soon;
 use cairn_types::cluster::Profile;
 use cairn_types::id::PoolId;
 use cairn_types::name::ObjectKey;
@@ -10,7 +11,7 @@ use cairn_types::object::{Extent, ObjectVersion};
 use cairn_types::storage_class::ClassTarget;
 use cairn_types::storage_class::StorageClass::{self, Standard, StandardIa};
 
-use crate::cluster::{Cluster, Setup, disk, pattern, until};
+use crate::cluster::{Cluster, Setup, disk, pattern};
 use crate::disks::DiskFault;
 
 const LEN: usize = 700_000;
@@ -60,7 +61,7 @@ async fn select_pool(cluster: &Cluster, profile: &str, class: StorageClass) {
 }
 
 async fn wait_for_shards(cluster: &Cluster, count: usize) {
-    until("the copy is removed", async || {
+    soon("the copy is removed", async || {
         cluster.disks.live_count() == count
     })
     .await;

@@ -10,11 +10,12 @@ use cairn_compute::{
 };
 use cairn_engine::{ReadError, ReduceCost, ReduceError, ReduceRequest, Reduced};
 use cairn_runtime::slots::Claimant;
+use cairn_testkit::wait::soon;
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::data::extents;
 use cairn_types::object::Content;
 
-use super::cluster::{Cluster, Setup, disk, pattern, until};
+use super::cluster::{Cluster, Setup, disk, pattern};
 use super::compute_node::ComputeFault;
 use super::copies::upload;
 use super::disks::DiskFault;
@@ -288,7 +289,7 @@ async fn paused_and_slow_nodes_are_not_waited_for() {
     cluster.disks.set_fault(disk(1), paused);
     let summing = tokio::time::timeout(Duration::from_secs(20), check_sum(&cluster, &bytes));
     assert_eq!(summing.await.unwrap().pushed_down_bytes, LEN as u64 / 2 - 8);
-    until("the late call is cancelled", async || {
+    soon("the late call is cancelled", async || {
         cluster.compute.stuck_calls() == 0
     })
     .await;
@@ -303,9 +304,9 @@ async fn dropped_reduction_cancels_its_calls_and_returns_its_memory() {
     }
     tokio::select! {
         cost = check_sum(&cluster, &bytes) => panic!("finished with {cost:?}"),
-        () = until("all calls run", async || cluster.compute.stuck_calls() == 4) => {}
+        () = soon("all calls run", async || cluster.compute.stuck_calls() == 4) => {}
     }
-    until("the calls are cancelled", async || {
+    soon("the calls are cancelled", async || {
         cluster.compute.stuck_calls() == 0
     })
     .await;
@@ -320,7 +321,7 @@ async fn reduction_pins_its_version_and_survives_an_overwrite() {
     let cluster = start_with(setup, &bytes).await;
     cluster.compute.set_fault(disk(1), ComputeFault::Silent);
     tokio::join!(check_sum(&cluster, &bytes), async {
-        until("the blob is pinned", async || {
+        soon("the blob is pinned", async || {
             cluster.disks.pin_count() == 6
         })
         .await;

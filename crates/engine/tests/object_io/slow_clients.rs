@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_engine::{DeclaredChecksums, Source};
+use cairn_testkit::wait::soon;
 use cairn_types::encryption::{EncryptionMode, PACKAGE_PLAIN_LEN};
 
-use super::cluster::{Cluster, Cut, Setup, pattern, read, until};
+use super::cluster::{Cluster, Cut, Setup, pattern, read};
 use super::copies::upload;
 
 const MIB: usize = 1024 * 1024;
 
 async fn await_no_reservations(cluster: &Cluster) {
     let used = cluster.metrics.gauge("cairn_engine_budget_used_bytes", &[]);
-    until("all memory is returned", async || used.get() == 0).await;
+    soon("all memory is returned", async || used.get() == 0).await;
 }
 
 /// Source that pauses after its first piece and again before its end, each time until the write has released
@@ -163,7 +164,7 @@ async fn short_downloads_that_pause_keep_only_the_memory_that_may_be_lent() {
         downloads.push(download.await.unwrap());
     }
     let used = cluster.metrics.gauge("cairn_engine_budget_used_bytes", &[]);
-    until("only lent memory is held", async || {
+    soon("only lent memory is held", async || {
         used.get() <= (4 << 20) / 5
     })
     .await;

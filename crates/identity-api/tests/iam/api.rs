@@ -2,7 +2,6 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use cairn_client::MetaClient;
 use cairn_crypto::{KeyRing, MasterKey};
@@ -17,7 +16,9 @@ use cairn_policy::context::Context;
 use cairn_policy::{AccessKey, CanonicalId, Credential, Identity, SecretKey};
 use cairn_runtime::{Metrics, SharedClock, Tasks};
 use cairn_s3::dialect::Dialect;
-use cairn_testkit::catalog_node::{CLUSTER, CatalogNode, NODE, TimerClock, gateway, genesis};
+use cairn_testkit::catalog_node::TimerClock;
+use cairn_testkit::cluster;
+use cairn_testkit::topology::CLUSTER;
 use cairn_types::account::Account;
 use cairn_types::namespace::AccountMutation;
 use futures::future::BoxFuture;
@@ -56,9 +57,7 @@ impl Iam {
         let _entered = runtime.enter();
         let clock = TimerClock::shared();
         let tasks = Tasks::new();
-        let nodes = vec![(NODE, CatalogNode::new(clock.clone()).serve(&tasks))];
-        let meta = MetaClient::new(gateway(), nodes, clock.clone(), Duration::from_secs(30));
-        runtime.block_on(meta.mutate_root(genesis())).unwrap();
+        let meta = runtime.block_on(cluster::start(clock.clone(), &tasks));
         let identities = identity_service(meta);
         let federation = Federation::new(FederationConfig::default(), clock.clone(), tasks);
         let sts = Sts::new(federation.unwrap(), clock.clone());

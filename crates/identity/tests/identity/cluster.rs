@@ -1,7 +1,7 @@
 //! Root group in memory, and short forms of common changes.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,27 +16,23 @@ use cairn_keys::{Keys, KeysConfig, MasterKeys};
 use cairn_policy::authorization::decide_action;
 use cairn_policy::context::Context;
 use cairn_policy::{Action, CanonicalId, Credential, Identity, SecretKey};
-use cairn_rpc::identity::{CallerIdentity, Role};
-use cairn_rpc::in_process::{Services, in_process};
-use cairn_rpc::proto::meta::meta_server::MetaServer;
-use cairn_runtime::{Clock, ManualClock, Metrics, Tasks};
-use cairn_testkit::BTreeStore;
-use cairn_testkit::metadata_service::{MetadataNode, MetadataService, NodeReply};
+use cairn_runtime::{ManualClock, Metrics, Tasks};
+use cairn_testkit::catalog_node::CatalogNode;
+use cairn_testkit::cluster::ClusterSetup;
+use cairn_testkit::metadata_service::serve;
+use cairn_testkit::topology::{NODE, meta_node};
 use cairn_types::account::Account;
-use cairn_types::cluster::MetaNode;
-use cairn_types::id::{ClusterId, GroupId, NodeId};
+use cairn_types::id::ClusterId;
+use cairn_types::namespace::AccountMutation;
 use cairn_types::namespace::identity::{IdentityTransaction, RecordKey};
-use cairn_types::namespace::{
-    AccountMutation, Command, MutationRequest, Query, Reply, RootMutation, View,
-};
 use cairn_types::time::Timestamp;
 use futures::future::BoxFuture;
-use tonic::Status;
 
 pub(crate) const ALLOW: &str = r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}"#;
 pub(crate) const DENY: &str = r#"{"Statement":{"Effect":"Deny","Action":"*","Resource":"*"}}"#;
 pub(crate) const OTHER_ACCOUNT: &str = "111122223333";
 pub(crate) const START_MS: u64 = 1_700_000_000_000;
+/// The golden file has the root's id, which is derived from this one.
 const CLUSTER: ClusterId = ClusterId::new(1);
 
 pub(crate) struct Cluster {
@@ -54,38 +50,15 @@ impl Cluster {
     pub(crate) async fn with_format(format: u32) -> Self {
         let clock = ManualClock::new(Timestamp::from_millis(START_MS));
         let tasks = Tasks::new();
-        let group = RootGroup {
-            store: Mutex::default(),
-            clock: Arc::clone(&clock),
-            format,
+        // A commit takes time on the paused clock, so all concurrent changes read the same state first.
+        let node = CatalogNode::new(clock.clone()).with_apply_version(format);
+        let setup = ClusterSetup {
+            id: CLUSTER,
+            members: vec![meta_node(NODE)],
+            request_timeout: Duration::from_secs(10),
+            ..ClusterSetup::default()
         };
-        let (connection, incoming) = in_process();
-        let server =
-            Services::new(&Metrics::new()).add_service(MetaServer::new(MetadataService(group)));
-        tasks.spawn("serve", server.serve(incoming));
-        let id = NodeId::new(1);
-        let caller = CallerIdentity::new(CLUSTER, id, Role::Gateway);
-        let meta = MetaClient::new(
-            caller,
-            vec![(id, connection.channel())],
-            clock.clone(),
-            Duration::from_secs(10),
-        );
-        let member = MetaNode {
-            id,
-            name: "meta".to_owned(),
-            address: "127.0.0.1:1".to_owned(),
-            admin_address: String::new(),
-            incarnation: 0,
-            is_voter: true,
-        };
-        let genesis = RootMutation::Genesis {
-            cluster: CLUSTER,
-            data_group_count: 1,
-            region: "region".to_owned(),
-            members: vec![member],
-        };
-        meta.mutate_root(genesis).await.unwrap();
+        let meta = setup.create(serve(node, &tasks), clock.clone()).await;
         let config = IdentityConfig {
             root_key: "root".to_owned(),
             root: Credential {
@@ -272,40 +245,5 @@ impl MasterKeys for OneMasterKey {
 
     fn is_shared(&self) -> BoxFuture<'_, Option<bool>> {
         Box::pin(async { Some(true) })
-    }
-}
-
-struct RootGroup {
-    store: Mutex<BTreeStore>,
-    clock: Arc<ManualClock>,
-    format: u32,
-}
-
-#[tonic::async_trait]
-impl MetadataNode for RootGroup {
-    async fn mutate(
-        &self,
-        group: GroupId,
-        request: MutationRequest,
-    ) -> Result<NodeReply<Reply>, Status> {
-        // On the paused clock, this lets all concurrent changes read the same state first.
-        tokio::time::sleep(Duration::from_millis(1)).await;
-        let command = Command {
-            apply_version: self.format,
-            request,
-            proposed: self.clock.now(),
-            uptime: None,
-            random: 1,
-        };
-        let applied = cairn_catalog::apply(&mut *self.store.lock().unwrap(), group, &command);
-        Ok(NodeReply {
-            result: applied.unwrap().result,
-            index: 1,
-        })
-    }
-
-    async fn query(&self, group: GroupId, query: Query) -> Result<NodeReply<View>, Status> {
-        let result = cairn_catalog::query(&*self.store.lock().unwrap(), group, &query).unwrap();
-        Ok(NodeReply { result, index: 1 })
     }
 }

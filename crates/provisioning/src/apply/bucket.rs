@@ -200,13 +200,12 @@ mod tests {
 
     use cairn_client::{Buckets, MetaClient};
     use cairn_policy::CanonicalId;
-    use cairn_rpc::identity::{CallerIdentity, Role};
-    use cairn_rpc::in_process::{Services, in_process};
-    use cairn_rpc::proto::meta::meta_server::MetaServer;
-    use cairn_runtime::{Metrics, SystemClock, Tasks};
+    use cairn_runtime::{SystemClock, Tasks};
     use cairn_s3::dialect::Dialect;
-    use cairn_testkit::metadata_service::{MetadataNode, MetadataService, NodeReply};
-    use cairn_types::id::{ClusterId, GroupId, NodeId};
+    use cairn_testkit::cluster::gateway;
+    use cairn_testkit::metadata_service::{MetadataNode, NodeReply, serve};
+    use cairn_testkit::topology::{CLUSTER, NODE};
+    use cairn_types::id::GroupId;
     use cairn_types::namespace::root::ClusterInfo;
     use cairn_types::namespace::{MutationRequest, Query, Reply, RootQuery, RootView, View};
     use cairn_types::time::Timestamp;
@@ -214,8 +213,6 @@ mod tests {
 
     use super::*;
     use crate::declaration::bucket::PolicySpec;
-
-    const CLUSTER: ClusterId = ClusterId::new(1);
 
     /// Metadata node of a cluster with this active format and no buckets. It refuses all changes, because its
     /// disk is full.
@@ -245,15 +242,9 @@ mod tests {
     }
 
     fn bucket_admin(node: FullNode, tasks: &Tasks) -> BucketAdmin {
-        let (connection, incoming) = in_process();
-        let service = MetaServer::new(MetadataService(node));
-        let server = Services::new(&Metrics::new()).add_service(service);
-        tasks.spawn("serve", async move {
-            server.serve(incoming).await;
-        });
-        let caller = CallerIdentity::new(CLUSTER, NodeId::new(2), Role::Gateway);
-        let nodes = vec![(NodeId::new(1), connection.channel())];
-        let meta = MetaClient::new(caller, nodes, SystemClock::shared(), Duration::from_mins(1));
+        let nodes = vec![(NODE, serve(node, tasks))];
+        let timeout = Duration::from_mins(1);
+        let meta = MetaClient::new(gateway(), nodes, SystemClock::shared(), timeout);
         let options = BucketOptions {
             root_id: CanonicalId::parse("owner").unwrap(),
             dialect: Dialect::Aws,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::{Buckets, MetaClient, Objects, Peers, ShardClient, TopologyCache};
+use cairn_client::{Buckets, MetaClient, Objects, TopologyCache};
 use cairn_engine::Engine;
 use cairn_feed::{Handler, Runner};
 use cairn_keys::{Keys, KeysConfig};
@@ -12,11 +12,11 @@ use cairn_replication::{
     Actor, CompareRequest, CopyError, Dependencies, DestinationStatus, Remote, Remotes,
     Replication, ResyncOptions, Rules, Sender, SenderRights, Transfer,
 };
-use cairn_rpc::socket::Dialer;
 use cairn_runtime::{CpuPool, Metrics, Tasks};
 use cairn_s3::xml::replication::parse_replication;
 use cairn_s3_client::Client;
-use cairn_testkit::catalog_node::{CatalogNode, NODE, TimerClock, gateway, genesis};
+use cairn_testkit::catalog_node::TimerClock;
+use cairn_testkit::cluster::{self, shard_client};
 use cairn_types::id::VersionId;
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::{
@@ -68,12 +68,9 @@ impl SenderRights for AllRights {
 
 impl Site {
     pub(crate) async fn with_peer(make: Make) -> (Self, Peer) {
-        let clock = TimerClock::shared();
         let tasks = Tasks::new();
         let metrics = Metrics::new();
-        let nodes = vec![(NODE, CatalogNode::new(Arc::clone(&clock)).serve(&tasks))];
-        let meta = MetaClient::new(gateway(), nodes, clock, Duration::from_secs(30));
-        meta.mutate_root(genesis()).await.unwrap();
+        let meta = cluster::start(TimerClock::shared(), &tasks).await;
         let buckets = Buckets::new(meta.clone());
         let peer = Peer::new(make);
         let remote = Remote {
@@ -264,10 +261,9 @@ fn key(name: &str) -> ObjectKey {
 
 async fn engine_without_disks(meta: &MetaClient, tasks: &Tasks, metrics: &Metrics) -> Engine {
     let topology = TopologyCache::load(meta.clone()).await.unwrap();
-    let peers = Peers::new(gateway(), Dialer::new(metrics), []);
     let parts = cairn_engine::Dependencies {
         buckets: Buckets::new(meta.clone()),
-        shards: ShardClient::new(peers, topology.clone(), Arc::clone(meta.clock())),
+        shards: shard_client(&topology, [], Arc::clone(meta.clock()), metrics),
         topology,
         cpu: CpuPool::new(1).unwrap(),
         clock: Arc::clone(meta.clock()),

@@ -6,14 +6,14 @@ use std::time::Duration;
 use cairn_census::reports::CENSUS_RECORD;
 use cairn_census::{Census, GroupTotals, PASS_RECORD};
 use cairn_client::shards::Rebuild;
-use cairn_client::{Blobs, Peers, ShardClient, WorkRecords};
+use cairn_client::{Blobs, WorkRecords};
 use cairn_dev_tests::body::Pattern;
-use cairn_rpc::socket::Dialer;
-use cairn_testkit::catalog_node::gateway;
+use cairn_testkit::cluster::shard_client;
+use cairn_testkit::wait::until;
 use cairn_types::id::BlobId;
 use cairn_types::namespace::{Control, MaintenanceMutation};
 
-use crate::cluster::{Cluster, until};
+use crate::cluster::Cluster;
 use crate::collector::blob_of;
 
 const OBJECTS: u64 = 20;
@@ -210,8 +210,8 @@ async fn scan_without_members_is_replaced_by_a_comparison_after_their_return() {
         let records = WorkRecords::new(cluster.meta.clone());
         let read = async |name: &'static str| records.get(name).await.unwrap();
         let mut isolated = cluster.coordinator(None);
-        let peers = Peers::new(gateway(), Dialer::new(&cluster.metrics), []);
-        isolated.shards = ShardClient::new(peers, cluster.topology.clone(), isolated.clock.clone());
+        let clock = isolated.clock.clone();
+        isolated.shards = shard_client(&cluster.topology, [], clock, &cluster.metrics);
         *cluster.metadata.pages_left.lock() = Some(3);
         tokio::select! {
             () = isolated.run() => {}

@@ -6,21 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
+use cairn_client::{Buckets, MetaClient, ShardClient, TopologyCache};
 use cairn_dev_tests::body::Pattern;
 use cairn_engine::{Config, DeclaredChecksums, Dependencies, Engine, Source, Target};
-use cairn_rpc::in_process::{Services, in_process};
-use cairn_rpc::proto::meta::meta_server::MetaServer;
-use cairn_rpc::socket::Dialer;
 use cairn_runtime::{Clock, CpuPool, Metrics, SharedClock, SystemClock, Tasks};
-use cairn_storage::memory::Memory;
-use cairn_storage::{Repair, Storage, StorageConfig};
-use cairn_testkit::catalog_node::{CLUSTER, NODE, gateway, genesis};
-use cairn_testkit::metadata_service::MetadataService;
-use cairn_types::cluster::{Disk, Location, Profile, StorageNode};
-use cairn_types::id::{BlobId, DiskId, PoolId};
-use cairn_types::name::{BucketName, ObjectKey};
-use cairn_types::namespace::RootMutation;
+use cairn_testkit::cluster::{ClusterSetup, create_bucket};
+use cairn_testkit::metadata_service::serve;
+use cairn_testkit::storage_node::StorageSetup;
+use cairn_types::cluster::Profile;
+use cairn_types::id::{BlobId, DiskId};
+use cairn_types::name::ObjectKey;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::time::Timestamp;
 use cairn_workers::{Collector, Converter, Coordinator, Recoder, Workers, WorkersConfig};
@@ -76,36 +71,21 @@ impl Cluster {
         let metadata = Metadata::new();
         let directory = tempfile::tempdir().unwrap();
         let paths = ["a", "b", "c"].map(|name| directory.path().join(name));
-        let mut config = StorageConfig::new(paths.into());
-        config.memory = Some(Memory::new(None));
-        config.read_grace = READ_GRACE;
-        let storage =
-            Storage::open(&config, NODE, CLUSTER, clock(hours), &tasks, &metrics).unwrap();
-        let disks: Vec<DiskId> = storage.disks().iter().map(|disk| disk.id).collect();
-        let (connection, incoming) = in_process();
-        let server = Services::new(&metrics)
-            .add_service(MetaServer::new(MetadataService(metadata.clone())))
-            .add_service(storage.service())
-            .add_service(storage.repair_service(Repair::new(None, || 100, &metrics)));
-        tasks.spawn("serve", async move {
-            server.serve(incoming).await;
-        });
-        let nodes = vec![(NODE, connection.channel())];
-        let meta = MetaClient::new(gateway(), nodes, clock(0), Duration::from_secs(30));
-        let topology = create_topology(&meta, &disks).await;
-        let peers = Peers::new(
-            gateway(),
-            Dialer::new(&metrics),
-            [(NODE, connection.channel())],
-        );
-        let name = BucketName::parse("bucket").unwrap();
-        let bucket = Buckets::new(meta.clone()).create(&name, "owner").await;
+        let mut setup = StorageSetup::new(paths);
+        setup.config.read_grace = READ_GRACE;
+        setup.clock = clock(hours);
+        setup.serves_repairs = true;
+        let node = setup.start(&tasks, &metrics);
+        let channel = serve(metadata.clone(), &tasks);
+        let meta = ClusterSetup::default().create(channel, clock(0)).await;
+        let profile = Profile::new(2, 1).unwrap();
+        let (topology, shards) = node.join(&meta, profile, 64 << 10).await;
         Self {
-            shards: ShardClient::new(peers, topology.clone(), clock(0)),
-            bucket: bucket.unwrap(),
+            shards,
+            bucket: create_bucket(&Buckets::new(meta.clone()), "bucket").await,
             metadata,
             meta,
-            disks,
+            disks: node.disks,
             topology,
             metrics,
             tasks,
@@ -204,57 +184,12 @@ impl Cluster {
         while let Some(page) = list.next().await.unwrap() {
             blobs.extend(
                 page.iter()
-                    .filter(|one| !one.is_removed)
-                    .map(|one| one.blob),
+                    .filter(|shard| !shard.is_removed)
+                    .map(|shard| shard.blob),
             );
         }
         blobs
     }
-}
-
-async fn create_topology(meta: &MetaClient, disks: &[DiskId]) -> TopologyCache {
-    let pool = PoolId::new(1);
-    let disk = |id: &DiskId| Disk {
-        id: *id,
-        node: NODE,
-        capacity_bytes: 1 << 30,
-        class: String::new(),
-        site: None,
-    };
-    for mutation in [
-        genesis(),
-        RootMutation::RegisterStorage {
-            node: StorageNode {
-                id: NODE,
-                name: "storage".to_owned(),
-                address: String::new(),
-                admin_address: String::new(),
-                incarnation: 0,
-                location: Location::default(),
-            },
-            disks: disks.iter().map(disk).collect(),
-        },
-        RootMutation::CreatePool {
-            id: pool,
-            name: "default".to_owned(),
-            profile: Profile::new(2, 1).unwrap(),
-            cell_len: 64 << 10,
-            is_fallback: false,
-            disk_class: None,
-        },
-        RootMutation::SetWritePool { pool },
-    ] {
-        meta.mutate_root(mutation).await.unwrap();
-    }
-    let topology = TopologyCache::load(meta.clone()).await.unwrap();
-    let groups = RootMutation::CreatePlacementGroups {
-        pool,
-        topology_epoch: topology.current().topology().epoch,
-        members: vec![disks.to_vec()],
-    };
-    meta.mutate_root(groups).await.unwrap();
-    topology.refresh().await.unwrap();
-    topology
 }
 
 /// Body that pauses before each piece of 100 KiB.
@@ -282,15 +217,4 @@ impl Source for SlowBody {
     fn declared(&self) -> DeclaredChecksums {
         DeclaredChecksums::default()
     }
-}
-
-/// Waits until a condition holds, for a minute at most.
-pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let waiting = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    let waited = tokio::time::timeout(Duration::from_mins(1), waiting).await;
-    assert!(waited.is_ok(), "timed out waiting until {what}");
 }

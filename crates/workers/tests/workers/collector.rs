@@ -7,6 +7,8 @@ use cairn_client::{Blobs, MutateError};
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::rng::Rng;
 use cairn_engine::{Engine, ObjectMetadata, StageOptions, StagedBody};
+use cairn_testkit::topology::pool_creation;
+use cairn_testkit::wait::until;
 use cairn_types::cluster::{DiskHealth, Profile};
 use cairn_types::id::{BlobId, PoolId};
 use cairn_types::namespace::data::WriteCondition;
@@ -15,7 +17,7 @@ use cairn_types::object::{Content, ObjectVersion};
 use futures::future::join_all;
 use tokio::time::sleep;
 
-use crate::cluster::{Cluster, INTERVAL, READ_GRACE, SlowBody, until};
+use crate::cluster::{Cluster, INTERVAL, READ_GRACE, SlowBody};
 
 const LEN: u64 = 300_000;
 
@@ -273,14 +275,7 @@ async fn blobs_of_a_removed_placement_group_are_forgotten_and_collected() {
     cluster.put(&engine, "key", &inline).await.unwrap();
     // Groups of the write pool cannot be removed.
     let pool = PoolId::new(2);
-    let create = RootMutation::CreatePool {
-        id: pool,
-        name: "next".to_owned(),
-        profile: Profile::new(1, 1).unwrap(),
-        cell_len: 64 << 10,
-        is_fallback: false,
-        disk_class: None,
-    };
+    let create = pool_creation(pool, Profile::new(1, 1).unwrap(), 64 << 10);
     for mutation in [create, RootMutation::SetWritePool { pool }] {
         cluster.meta.mutate_root(mutation).await.unwrap();
     }

@@ -6,20 +6,18 @@ use std::time::Duration;
 use cairn_census::Census;
 use cairn_census::planning::ensure_pool;
 use cairn_census::reports::{CENSUS_RECORD, GroupCensus};
-use cairn_client::{MetaClient, Peers, ShardClient, TopologyCache, WorkRecords};
-use cairn_rpc::in_process::{Services, in_process};
-use cairn_rpc::proto::meta::meta_server::MetaServer;
-use cairn_rpc::socket::Dialer;
+use cairn_client::{TopologyCache, WorkRecords};
 use cairn_runtime::{Metrics, Tasks};
-use cairn_testkit::catalog_node::{CatalogNode, NODE, TimerClock, gateway, genesis};
-use cairn_testkit::metadata_service::{MetadataNode, MetadataService, NodeReply};
-use cairn_types::cluster::{Disk, Location, Profile, StorageNode};
+use cairn_testkit::catalog_node::{CatalogNode, TimerClock};
+use cairn_testkit::cluster::{ClusterSetup, shard_client};
+use cairn_testkit::metadata_service::{MetadataNode, NodeReply, serve};
+use cairn_testkit::topology::registration;
+use cairn_testkit::wait::until;
+use cairn_types::cluster::Profile;
 use cairn_types::id::{DiskId, GroupId, NodeId};
-use cairn_types::namespace::{MutationRequest, Query, Reply, RootMutation, View};
+use cairn_types::namespace::{MutationRequest, Query, Reply, View};
 use cairn_workers::Coordinator;
 use tonic::Status;
-
-use crate::cluster::until;
 
 /// Metadata whose data groups do not reply, so that the recorded census stays the last one.
 struct RootOnly(CatalogNode);
@@ -42,45 +40,22 @@ impl MetadataNode for RootOnly {
     }
 }
 
-fn registration(node: NodeId, disks: &[DiskId]) -> RootMutation {
-    let disk = |id: &DiskId| Disk {
-        id: *id,
-        node,
-        capacity_bytes: 1 << 44,
-        class: String::new(),
-        site: None,
-    };
-    RootMutation::RegisterStorage {
-        node: StorageNode {
-            id: node,
-            name: format!("storage-{node}"),
-            address: String::new(),
-            admin_address: String::new(),
-            incarnation: 0,
-            location: Location::default(),
-        },
-        disks: disks.iter().map(disk).collect(),
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn large_groups_are_filled_and_silent_disks_are_gone_in_one_commit_each() {
     let tasks = Tasks::new();
     let metrics = Metrics::new();
     let clock = TimerClock::shared();
-    let (connection, incoming) = in_process();
-    let service = MetaServer::new(MetadataService(RootOnly(CatalogNode::new(clock.clone()))));
-    tasks.spawn(
-        "metadata",
-        Services::new(&metrics).add_service(service).serve(incoming),
-    );
-    let nodes = vec![(NODE, connection.channel())];
-    let meta = MetaClient::new(gateway(), nodes, clock.clone(), Duration::from_mins(5));
-    meta.mutate_root(genesis()).await.unwrap();
+    let channel = serve(RootOnly(CatalogNode::new(clock.clone())), &tasks);
+    let setup = ClusterSetup {
+        request_timeout: Duration::from_mins(5),
+        ..ClusterSetup::default()
+    };
+    let meta = setup.create(channel.clone(), clock.clone()).await;
     let nodes = [1, 2, 3].map(NodeId::new);
     let disks = (0..96).map(DiskId::new).collect::<Vec<_>>();
     for (node, disks) in nodes.into_iter().zip(disks.chunks(32)) {
-        meta.mutate_root(registration(node, disks)).await.unwrap();
+        let mutation = registration(node, disks, 1 << 44);
+        meta.mutate_root(mutation).await.unwrap();
     }
     let topology = TopologyCache::load(meta.clone()).await.unwrap();
     let profile = Profile::new(8, 4).unwrap();
@@ -105,13 +80,12 @@ async fn large_groups_are_filled_and_silent_disks_are_gone_in_one_commit_each() 
     let before = topology.current().topology().epoch;
 
     // The server has no storage service, so every query of a node fails.
-    let channels = nodes.map(|node| (node, connection.channel()));
-    let peers = Peers::new(gateway(), Dialer::new(&metrics), channels);
+    let channels = nodes.map(|node| (node, channel.clone()));
     let coordinator = Coordinator {
         is_responsible: Arc::new(|_| true),
         meta,
         topology: topology.clone(),
-        shards: ShardClient::new(peers, topology.clone(), clock.clone()),
+        shards: shard_client(&topology, channels, clock.clone(), &metrics),
         clock,
         away_grace: Duration::from_hours(1),
         collector: None,

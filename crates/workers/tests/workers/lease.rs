@@ -8,12 +8,13 @@ use cairn_client::{Blobs, WorkRecords};
 use cairn_dev_tests::body::Pattern;
 use cairn_engine::Engine;
 use cairn_runtime::ManualClock;
+use cairn_testkit::wait::until;
 use cairn_types::id::BlobId;
 use cairn_types::object::Content;
 use cairn_types::time::Timestamp;
 use cairn_workers::{BlobLease, LeaseError};
 
-use crate::cluster::{Cluster, until};
+use crate::cluster::Cluster;
 use crate::collector::blob_of;
 
 const LEN: u64 = 300_000;

@@ -4,6 +4,7 @@
 mod store;
 
 use cairn_dev_tests::lifecycle::{EXPIRE_NOW, expire_after, prefix_rule, rule};
+use cairn_testkit::wait::until;
 use cairn_types::lock::{BucketLock, LegalHold, Retention, RetentionMode};
 use cairn_types::namespace::data::{UploadKey, WriteCondition};
 use cairn_types::namespace::{Control, MaintenanceMutation};
@@ -14,7 +15,6 @@ use cairn_types::version::{NamedVersion, Versioning};
 use tokio::time::sleep;
 
 use self::store::{DAY, Store, key, object};
-use crate::cluster::until;
 
 const TAG: &str = "<Tag><Key>temporary</Key><Value>yes</Value></Tag>";
 const REMOVE_MARKERS: &str =

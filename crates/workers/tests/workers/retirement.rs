@@ -6,11 +6,12 @@ use cairn_client::Blobs;
 use cairn_client::meta::MetaBackup;
 use cairn_dev_tests::body::Pattern;
 use cairn_engine::Engine;
+use cairn_testkit::wait::until;
 use cairn_types::id::{BlobId, PlacementGroupId, PoolId};
 use cairn_types::namespace::data::{SharedCopy, WriteCondition};
 use cairn_types::namespace::{MaintenanceMutation, RootMutation};
 
-use crate::cluster::{Cluster, until};
+use crate::cluster::Cluster;
 use crate::collector::blob_of;
 
 const LEN: u64 = 100_000;

@@ -5,12 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::MetaClient;
-use cairn_rpc::in_process::{Services, in_process};
-use cairn_rpc::proto::meta::meta_server::MetaServer;
-use cairn_runtime::{Metrics, Mutex, SystemClock, Tasks};
+use cairn_runtime::{Mutex, SystemClock, Tasks};
 use cairn_schema::proto;
-use cairn_testkit::catalog_node::{CatalogNode, NODE, gateway};
-use cairn_testkit::metadata_service::{MetadataNode, MetadataService, NodeReply};
+use cairn_testkit::catalog_node::CatalogNode;
+use cairn_testkit::cluster::ClusterSetup;
+use cairn_testkit::metadata_service::{MetadataNode, NodeReply, serve};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{
     MaintenanceMutation, Mutation, MutationRequest, Query, Reply, RootMutation, RootView, View,
@@ -26,16 +25,16 @@ struct MeasuredNode {
     messages: Arc<Mutex<Messages>>,
 }
 
-/// Starts the root group, and returns its client.
-pub(super) fn start(tasks: &Tasks, messages: Arc<Mutex<Messages>>) -> MetaClient {
+/// Starts the root group, creates the cluster, and returns its client.
+pub(super) async fn start(tasks: &Tasks, messages: Arc<Mutex<Messages>>) -> MetaClient {
     let clock = SystemClock::shared();
     let node = CatalogNode::new(clock.clone());
-    let (connection, incoming) = in_process();
-    let service = MetaServer::new(MetadataService(MeasuredNode { node, messages }));
-    let services = Services::new(&Metrics::new()).add_service(service);
-    tasks.spawn("metadata", services.serve(incoming));
-    let nodes = vec![(NODE, connection.channel())];
-    MetaClient::new(gateway(), nodes, clock, Duration::from_mins(5))
+    let channel = serve(MeasuredNode { node, messages }, tasks);
+    let setup = ClusterSetup {
+        request_timeout: Duration::from_mins(5),
+        ..ClusterSetup::default()
+    };
+    setup.create(channel, clock).await
 }
 
 #[tonic::async_trait]

@@ -11,7 +11,6 @@ use cairn_census::{Census, filling};
 use cairn_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_erasure::geometry::DEFAULT_CELL_LEN;
 use cairn_runtime::{Mutex, Tasks};
-use cairn_testkit::catalog_node::genesis;
 use cairn_types::cluster::Profile;
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
 use cairn_types::namespace::MaintenanceMutation;
@@ -73,8 +72,7 @@ struct Loss {
 pub(super) async fn run(args: &Args) -> Result<Report> {
     let tasks = Tasks::new();
     let messages = Arc::new(Mutex::default());
-    let meta = metadata::start(&tasks, Arc::clone(&messages));
-    meta.mutate_root(genesis()).await?;
+    let meta = metadata::start(&tasks, Arc::clone(&messages)).await;
     let away_grace = cairn_config::Config::default().cluster.away_grace.get();
     let mut cluster = Simulation {
         args,

@@ -6,19 +6,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::{Buckets, MetaClient, Objects, Peers, ShardClient, TopologyCache, Uploads};
+use cairn_client::{Buckets, MetaClient, Objects, TopologyCache, Uploads};
 use cairn_dev_tests::lifecycle::{expire_after, rule};
 use cairn_dev_tests::metrics::Scrape;
 use cairn_engine::{Config, Dependencies, Engine};
 use cairn_lifecycle::Day;
-use cairn_rpc::socket::Dialer;
 use cairn_runtime::{CpuPool, Metrics, Tasks};
 use cairn_s3::dialect::Dialect;
 use cairn_s3::xml::lifecycle::parse_lifecycle;
-use cairn_testkit::catalog_node::{CatalogNode, NODE, TimerClock, gateway, genesis};
+use cairn_testkit::catalog_node::TimerClock;
+use cairn_testkit::cluster::{self, create_bucket, shard_client};
+use cairn_testkit::wait::until;
 use cairn_types::etag::ETag;
 use cairn_types::id::VersionId;
-use cairn_types::name::{BucketName, ObjectKey};
+use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{ListUploads, ListVersions, ListedVersion, WriteCondition};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Content, NewObject, ObjectHeaders};
@@ -29,8 +30,6 @@ use tracing::subscriber::DefaultGuard;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::{Context, SubscriberExt};
-
-use crate::cluster::until;
 
 pub(super) const DAY: Duration = Duration::from_millis(500);
 
@@ -59,11 +58,8 @@ impl<S: Subscriber> Layer<S> for PanicOnError {
 impl Store {
     pub(super) async fn start() -> Self {
         let log = tracing_subscriber::registry().with(PanicOnError);
-        let clock = TimerClock::shared();
         let tasks = Tasks::new();
-        let nodes = vec![(NODE, CatalogNode::new(Arc::clone(&clock)).serve(&tasks))];
-        let meta = MetaClient::new(gateway(), nodes, clock, Duration::from_secs(30));
-        meta.mutate_root(genesis()).await.unwrap();
+        let meta = cluster::start(TimerClock::shared(), &tasks).await;
         let buckets = Buckets::new(meta.clone());
         let mut store = Self {
             bucket: create_bucket(&buckets, "bucket").await,
@@ -89,10 +85,9 @@ impl Store {
         let metrics = &self.metrics;
         let clock = self.meta.clock();
         let topology = TopologyCache::load(meta.clone()).await.unwrap();
-        let peers = Peers::new(gateway(), Dialer::new(metrics), []);
         let parts = Dependencies {
             buckets: Buckets::new(meta.clone()),
-            shards: ShardClient::new(peers, topology.clone(), Arc::clone(clock)),
+            shards: shard_client(&topology, [], Arc::clone(clock), metrics),
             topology: topology.clone(),
             cpu: CpuPool::new(1).unwrap(),
             clock: Arc::clone(clock),
@@ -245,11 +240,6 @@ pub(super) fn object(body: &'static str) -> NewObject {
         content: Content::Inline(Bytes::from(body)),
         announced_id: None,
     }
-}
-
-async fn create_bucket(buckets: &Buckets, name: &str) -> Arc<BucketEntry> {
-    let name = BucketName::parse(name).unwrap();
-    buckets.create(&name, "owner").await.unwrap()
 }
 
 /// Returns the change that replaces the rules, or removes the configuration if there are none.
