@@ -94,7 +94,8 @@ pub fn large_topology(groups: u32) -> Topology {
     }
 }
 
-fn storage_node(id: NodeId) -> StorageNode {
+/// Returns the row of a storage node without an address.
+pub fn storage_node(id: NodeId) -> StorageNode {
     StorageNode {
         id,
         name: format!("storage-{}", id.get()),
@@ -105,7 +106,8 @@ fn storage_node(id: NodeId) -> StorageNode {
     }
 }
 
-fn disk(id: DiskId, node: NodeId, capacity_bytes: u64) -> Disk {
+/// Returns the row of a disk without a class.
+pub fn disk(id: DiskId, node: NodeId, capacity_bytes: u64) -> Disk {
     Disk {
         id,
         node,

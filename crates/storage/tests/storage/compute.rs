@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cairn_client::shards::{CellRange, Decoding, EncryptedPiece, ShardAddress};
-use cairn_client::{Peers, ShardClient, ShardErrorKind, TopologyCache};
+use cairn_client::{ShardClient, ShardErrorKind};
 use cairn_compute::{
     Compression, DataType, DecodeError, Encoding, Filter, Operation, Reducer, Reduction,
     ReductionSpec,
@@ -12,16 +12,16 @@ use cairn_compute::{
 use cairn_crypto::DataKey;
 use cairn_crypto::body::{BodyKey, Encryptor, PackageId, PackageRun};
 use cairn_rpc::bytes::from_u128;
-use cairn_rpc::identity::{CallerIdentity, Role};
-use cairn_rpc::in_process::{InProcess, Services, in_process};
+use cairn_rpc::in_process::{Services, in_process};
 use cairn_rpc::proto::storage::storage_client::StorageClient;
-use cairn_rpc::socket::Dialer;
-use cairn_runtime::{LowPriorityPool, Metrics, SystemClock, Tasks};
+use cairn_runtime::{LowPriorityPool, Metrics, Tasks};
 use cairn_storage::{Compute, Storage};
-use cairn_types::cluster::{Disk, Location, StorageNode, Topology};
+use cairn_testkit::topology::{CLUSTER, storage_node};
+use cairn_testkit::wait::soon;
 use cairn_types::encryption::{PACKAGE_LEN, PACKAGE_PLAIN_LEN};
-use cairn_types::id::{ClusterId, DiskId, Epoch, NodeId, PoolId};
+use cairn_types::id::{DiskId, NodeId};
 
+use crate::peers::client;
 use crate::service::{messages, open};
 use crate::shard::{TestShard, blob};
 
@@ -53,7 +53,7 @@ impl Cluster {
             open(
                 vec![directory.path().join(node.to_string())],
                 node,
-                1,
+                CLUSTER.get(),
                 &tasks,
             )
         };
@@ -143,49 +143,6 @@ impl Cluster {
     }
 }
 
-fn client(nodes: &[Storage], connectors: &[InProcess]) -> ShardClient {
-    let ids = || (0..).map(NodeId::new);
-    let disks = ids().zip(nodes).map(|(node, storage)| Disk {
-        id: storage.disks()[0].id,
-        node,
-        capacity_bytes: 1 << 40,
-        class: String::new(),
-        site: None,
-    });
-    let topology = TopologyCache::fixed(Topology {
-        cluster: ClusterId::new(1),
-        epoch: Epoch::new(1),
-        data_groups: Vec::new(),
-        nodes: ids().take(nodes.len()).map(row).collect(),
-        disks: disks.collect(),
-        pools: Vec::new(),
-        placement_groups: Vec::new(),
-        meta_nodes: Vec::new(),
-        write_pool: PoolId::new(1),
-        maintenance: cairn_types::cluster::Maintenance::default(),
-        storage_classes: std::collections::BTreeMap::new(),
-    });
-    let caller = CallerIdentity::new(ClusterId::new(1), NodeId::new(9), Role::Gateway);
-    let channels = ids().zip(
-        connectors
-            .iter()
-            .map(cairn_rpc::in_process::InProcess::channel),
-    );
-    let peers = Peers::new(caller, Dialer::new(&Metrics::new()), channels);
-    ShardClient::new(peers, topology, SystemClock::shared())
-}
-
-pub(crate) fn row(id: NodeId) -> StorageNode {
-    StorageNode {
-        id,
-        name: id.to_string(),
-        address: String::new(),
-        admin_address: String::new(),
-        incarnation: 0,
-        location: Location::default(),
-    }
-}
-
 pub(crate) fn files(directory: &Path) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(directory)
         .unwrap()
@@ -251,7 +208,8 @@ async fn node_reduces_intact_pieces_and_skips_and_counts_damaged_ones() {
         (reply.partial, reply.skipped),
         (expected(&pieces[1..]), vec![0])
     );
-    let disks = cluster.client.describe(&row(NodeId::new(0))).await.unwrap();
+    let node = storage_node(NodeId::new(0));
+    let disks = cluster.client.describe(&node).await.unwrap();
     assert_eq!(disks[0].damaged_cells, 1);
     cluster.stop().await;
 }
@@ -332,7 +290,7 @@ async fn call_that_waits_for_the_processor_stays_alive_blocks_no_read_and_can_be
             .reduce_cells(cluster.address(0), &reduction, &pieces);
         // Longer than the client waits for a silent node.
         let (reply, ()) = tokio::join!(tokio::time::timeout(Duration::from_secs(2), call), async {
-            wait_until(|| cluster.memory_used() > 0).await;
+            soon("the call has memory", async || cluster.memory_used() > 0).await;
             let slice = cairn_client::shards::Slice {
                 stripe: 0,
                 first_frame: 0,
@@ -345,7 +303,7 @@ async fn call_that_waits_for_the_processor_stays_alive_blocks_no_read_and_can_be
                 .unwrap();
         });
         assert!(reply.is_err(), "{reply:?}");
-        wait_until(|| cluster.memory_used() == 0).await;
+        soon("its memory is free", async || cluster.memory_used() == 0).await;
         release.send(()).unwrap();
         release_second.send(()).unwrap();
     };
@@ -353,17 +311,6 @@ async fn call_that_waits_for_the_processor_stays_alive_blocks_no_read_and_can_be
     let second = cluster.pool.run(move || second_released.recv().unwrap());
     tokio::join!(biased; first, second, waiting);
     cluster.stop().await;
-}
-
-async fn wait_until(holds: impl Fn() -> bool) {
-    let polling = async {
-        while !holds() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(10), polling)
-        .await
-        .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

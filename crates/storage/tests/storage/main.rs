@@ -15,6 +15,8 @@ mod index_location;
 #[cfg(test)]
 mod lost_files;
 #[cfg(test)]
+mod peers;
+#[cfg(test)]
 mod reopen;
 #[cfg(test)]
 mod repair;

@@ -10,31 +10,31 @@ use bytes::Bytes;
 use cairn_client::shards::{
     FrameCheck, Rebuild, Rebuilt, RootedShard, ShardAddress, ShardSummary, Slice,
 };
-use cairn_client::{Peers, ShardClient, ShardError, ShardErrorKind, TopologyCache};
+use cairn_client::{ShardClient, ShardError, ShardErrorKind};
 use cairn_erasure::{Geometry, codec};
 use cairn_rpc::bytes::from_u128;
-use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::{InProcess, Services, in_process};
 use cairn_rpc::proto::storage::storage_client::StorageClient;
 use cairn_rpc::proto::storage::write_shard_request::Message;
-use cairn_rpc::socket::Dialer;
 use cairn_runtime::{Metrics, SystemClock, Tasks};
 use cairn_storage::{Repair, Storage, StorageConfig};
-use cairn_types::cluster::{Disk, Maintenance, Profile, Topology};
+use cairn_testkit::topology::CLUSTER;
+use cairn_testkit::wait::until;
+use cairn_types::cluster::Profile;
 use cairn_types::id::{
-    BlobId, ClusterId, DiskId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId,
+    BlobId, DiskId, Epoch, GroupId, NodeId, PlacementGroupId,
 };
 use cairn_types::object::Extent;
 use futures::future::join_all;
 
-use crate::compute::{files, row};
+use crate::compute::files;
+use crate::peers::client;
 use crate::service::messages;
 use crate::shard::{TestShard, blob};
 use batches::Without;
 
 const GROUP: PlacementGroupId = PlacementGroupId::new(1);
 const CELL_LEN: u32 = 4096;
-const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Number of a disk that has no shard at first.
 const SPARE: u8 = 6;
@@ -119,8 +119,7 @@ impl Cluster {
             let config = StorageConfig::new(paths.to_vec());
             let clock = SystemClock::shared();
             let node = NodeId::new(node);
-            let cluster = ClusterId::new(1);
-            Storage::open(&config, node, cluster, clock, &tasks, &metrics).unwrap()
+            Storage::open(&config, node, CLUSTER, clock, &tasks, &metrics).unwrap()
         };
         let nodes: Vec<Storage> = (0..4).map(open).collect();
         let (connectors, listeners): (Vec<_>, Vec<_>) = (0..4).map(|_| in_process()).unzip();
@@ -252,50 +251,6 @@ impl Cluster {
     }
 }
 
-fn client(nodes: &[Storage], connectors: &[InProcess]) -> ShardClient {
-    let ids = || (0..).map(NodeId::new);
-    let disks = ids().zip(nodes).flat_map(|(node, storage)| {
-        storage.disks().into_iter().map(move |disk| Disk {
-            id: disk.id,
-            node,
-            capacity_bytes: 1 << 40,
-            class: String::new(),
-            site: None,
-        })
-    });
-    let topology = TopologyCache::fixed(Topology {
-        cluster: ClusterId::new(1),
-        epoch: Epoch::new(1),
-        data_groups: Vec::new(),
-        nodes: ids().take(nodes.len()).map(row).collect(),
-        disks: disks.collect(),
-        pools: Vec::new(),
-        placement_groups: Vec::new(),
-        meta_nodes: Vec::new(),
-        write_pool: PoolId::new(1),
-        maintenance: Maintenance::default(),
-        storage_classes: std::collections::BTreeMap::new(),
-    });
-    let caller = CallerIdentity::new(ClusterId::new(1), NodeId::new(9), Role::Meta);
-    let channels = ids().zip(
-        connectors
-            .iter()
-            .map(cairn_rpc::in_process::InProcess::channel),
-    );
-    let peers = Peers::new(caller, Dialer::new(&Metrics::new()), channels);
-    ShardClient::new(peers, topology, SystemClock::shared())
-}
-
-/// Waits until a condition holds.
-async fn until(mut holds: impl AsyncFnMut() -> bool) {
-    let polling = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(TIMEOUT, polling).await.unwrap();
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missing_shard_is_decoded_from_exactly_k_cells_per_stripe() {
     let cluster = Cluster::start();
@@ -410,7 +365,7 @@ async fn failed_rebuild_reports_its_cause_and_stores_nothing() {
     assert_eq!(kind(|_| {}).await, ShardErrorKind::Damaged);
     // The write of the failed rebuild may count as open for a moment after the reply.
     let fence = || (cluster.client).advance_epoch(cluster.disk(0), GROUP, Epoch::new(2));
-    until(async || fence().await == Ok(0)).await;
+    until("no write is open", async || fence().await == Ok(0)).await;
     assert_eq!(kind(|_| {}).await, ShardErrorKind::Stale);
     assert_eq!(cluster.list(0).await, []);
     assert!(cluster.client.is_writable(cluster.disk(0)));
@@ -518,14 +473,15 @@ async fn fence_counts_a_throttled_rebuild_until_its_caller_is_gone() {
     };
     let order = cluster.order(&coded, 0, SPARE);
     let watching = async {
-        until(async || cluster.counter("cairn_repair_written_bytes_total") > 0).await;
+        let written = || cluster.counter("cairn_repair_written_bytes_total");
+        until("the rebuild has written", async || written() > 0).await;
         assert_eq!(open_writes().await, 1);
     };
     tokio::select! {
         result = cluster.client.rebuild_shard(&order) => panic!("ended early: {result:?}"),
         () = watching => {}
     }
-    until(async || open_writes().await == 0).await;
+    until("no write is open", async || open_writes().await == 0).await;
     assert_eq!(cluster.list(SPARE).await, []);
     cluster.stop().await;
 }
@@ -558,8 +514,8 @@ async fn only_a_disk_that_clients_use_demands_pauses() {
         let reading = (cluster.client).read_source_cell(blob(1), source, 0, share_percent);
         reading.await.unwrap().pause
     };
-    until(async || pause(1).await.is_zero()).await;
-    until(async || {
+    until("the disk is idle", async || pause(1).await.is_zero()).await;
+    until("a client slows the repair", async || {
         cluster.read(0, &shard, 0).await.unwrap();
         assert_eq!(pause(100).await, Duration::ZERO);
         !pause(1).await.is_zero()
@@ -581,12 +537,12 @@ async fn only_a_disk_that_clients_use_demands_pauses() {
         let reading = cluster.client.read_shard_in_background(address, slice);
         reading.await.unwrap().next().await.unwrap().unwrap().pause
     };
-    until(async || {
+    until("a client slows the backup", async || {
         cluster.read(0, &shard, 0).await.unwrap();
         !backup_pause().await.is_zero()
     })
     .await;
-    until(async || backup_pause().await.is_zero()).await;
+    until("the disk is idle", async || backup_pause().await.is_zero()).await;
     cluster.stop().await;
 }
 

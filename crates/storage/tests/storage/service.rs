@@ -12,6 +12,7 @@ use cairn_rpc::proto::storage::storage_client::StorageClient;
 use cairn_runtime::{Metrics, SystemClock, Tasks};
 use cairn_storage::epochs::EpochTable;
 use cairn_storage::{OpenError, Storage, StorageConfig};
+use cairn_testkit::wait::soon;
 use cairn_types::id::{ClusterId, NodeId};
 use tonic::Code;
 
@@ -119,13 +120,10 @@ impl Node {
 
     /// Polls until the disk is in service.
     async fn wait_for(&mut self, disk: usize) {
-        let in_time = async {
-            while !self.describe().await[disk].in_service {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        };
-        let in_time = tokio::time::timeout(Duration::from_secs(10), in_time);
-        in_time.await.expect("the disk comes into service");
+        soon("the disk is in service", async || {
+            self.describe().await[disk].in_service
+        })
+        .await;
     }
 
     async fn list(&mut self, after: Bytes) -> Vec<proto::ShardSummary> {
