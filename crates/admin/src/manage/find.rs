@@ -255,8 +255,7 @@ fn unknown_node(text: &str, names: impl Iterator<Item = String>) -> ChangeError 
 #[cfg(test)]
 mod tests {
     use cairn_status::inspect::metadata::report::example::report;
-    use cairn_types::cluster::{Disk, Location};
-    use cairn_types::id::{ClusterId, Epoch, PoolId};
+    use cairn_testkit::topology::{disk, empty_topology, storage_node};
 
     use super::*;
 
@@ -266,25 +265,13 @@ mod tests {
             ..report(id, None).row.unwrap()
         };
         let storage = |id, name: &str| StorageNode {
-            id: NodeId::new(id),
             name: name.to_owned(),
-            address: String::new(),
-            admin_address: String::new(),
-            incarnation: 1,
-            location: Location::default(),
+            ..storage_node(NodeId::new(id))
         };
         Topology {
-            cluster: ClusterId::new(1),
-            epoch: Epoch::new(1),
-            data_groups: Vec::new(),
             nodes: vec![storage(11, "s1"), storage(12, "twin"), storage(13, "1")],
-            disks: Vec::new(),
-            pools: Vec::new(),
-            placement_groups: Vec::new(),
             meta_nodes: vec![meta(1, "m1"), meta(2, "twin")],
-            write_pool: PoolId::new(0),
-            storage_classes: std::collections::BTreeMap::new(),
-            maintenance: cairn_types::cluster::Maintenance::default(),
+            ..empty_topology()
         }
     }
 
@@ -310,13 +297,7 @@ mod tests {
     fn disk_is_found_by_a_unique_beginning_of_its_id() {
         let mut topology = topology();
         topology.disks = [0xabcd1, 0xabcd2]
-            .map(|start: u128| Disk {
-                id: DiskId::new(start << 108),
-                node: NodeId::new(11),
-                capacity_bytes: 1,
-                class: String::new(),
-                site: None,
-            })
+            .map(|start: u128| disk(DiskId::new(start << 108), NodeId::new(11), 1))
             .to_vec();
         let found = |text| disk_by_prefix(&topology, text).map_err(|error| error.to_string());
         assert_eq!(found("ABCD2"), Ok(topology.disks[1].id));

@@ -161,8 +161,8 @@ impl NodeReports {
 #[cfg(test)]
 mod tests {
     use cairn_client::shards::ScrubProgress;
-    use cairn_types::cluster::{Location, Maintenance, StorageNode, Topology};
-    use cairn_types::id::{ClusterId, Epoch, PoolId};
+    use cairn_testkit::topology::{empty_topology, storage_node};
+    use cairn_types::cluster::{Maintenance, StorageNode, Topology};
 
     use super::*;
 
@@ -178,32 +178,22 @@ mod tests {
     /// `None`.
     fn layout(node_count: u64, health: Option<DiskHealth>) -> Arc<Layout> {
         let node = |id| StorageNode {
-            id: NodeId::new(id),
             name: "storage-1".to_owned(),
-            address: String::new(),
-            admin_address: String::new(),
             incarnation: id,
-            location: Location::default(),
+            ..storage_node(NodeId::new(id))
         };
         let condition = |health| DiskCondition {
             health,
             ..DiskCondition::initial(DISK.id)
         };
         Arc::new(Layout::new(Topology {
-            cluster: ClusterId::new(1),
-            epoch: Epoch::new(1),
-            data_groups: Vec::new(),
             nodes: (1..=node_count).map(node).collect(),
             disks: health.map(|_| DISK).into_iter().collect(),
-            pools: Vec::new(),
-            placement_groups: Vec::new(),
-            meta_nodes: Vec::new(),
-            write_pool: PoolId::new(0),
-            storage_classes: std::collections::BTreeMap::new(),
             maintenance: Maintenance {
                 conditions: health.map(condition).into_iter().collect(),
                 ..Maintenance::default()
             },
+            ..empty_topology()
         }))
     }
 

@@ -10,8 +10,9 @@ use cairn_meta::{BackupStore, DiskUpkeep};
 use cairn_rpc::proto::backup::piece_request::Action;
 use cairn_rpc::proto::backup::{PieceReply, PieceRequest};
 use cairn_runtime::{ManualClock, Mutex};
-use cairn_types::cluster::{Disk, Maintenance, PlacementGroup, Pool, Profile, Topology};
-use cairn_types::id::{ClusterId, DiskId, Epoch, NodeId, PlacementGroupId, PoolId};
+use cairn_testkit::topology::{disk, empty_topology};
+use cairn_types::cluster::{PlacementGroup, Pool, Profile, Topology};
+use cairn_types::id::{DiskId, Epoch, NodeId, PlacementGroupId, PoolId};
 use cairn_types::time::Timestamp;
 
 use super::edition::Edition;
@@ -69,19 +70,10 @@ impl Bench {
     fn store(self: &Arc<Self>, profile: &str, first_disk: u128) -> DiskStore {
         let pool = PoolId::new(1);
         let profile = Profile::parse(profile).unwrap();
-        let disk = |id: u64| Disk {
-            id: DiskId::new(id.into()),
-            node: NodeId::new(id),
-            capacity_bytes: 1,
-            class: String::new(),
-            site: None,
-        };
+        let disks = (0..8_u64).map(|id| disk(DiskId::new(id.into()), NodeId::new(id), 1));
         let topology = Topology {
-            cluster: ClusterId::new(1),
             epoch: Epoch::new(7),
-            data_groups: Vec::new(),
-            nodes: Vec::new(),
-            disks: (0..8).map(disk).collect(),
+            disks: disks.collect(),
             pools: vec![Pool {
                 id: pool,
                 name: String::new(),
@@ -101,10 +93,8 @@ impl Bench {
                 is_retiring: false,
                 is_filled: false,
             }],
-            meta_nodes: Vec::new(),
             write_pool: pool,
-            maintenance: Maintenance::default(),
-            storage_classes: BTreeMap::new(),
+            ..empty_topology()
         };
         let store = DiskStore::default();
         store.cluster.get_or_init(|| Cluster {

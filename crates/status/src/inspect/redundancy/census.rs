@@ -250,8 +250,9 @@ fn check_controls(layout: &Layout, repair: &RepairStatus) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use cairn_testkit::topology::empty_topology;
     use cairn_types::cluster::{DiskCondition, Maintenance, Topology};
-    use cairn_types::id::{ClusterId, Epoch, PoolId};
+    use cairn_types::id::Epoch;
 
     use super::*;
 
@@ -263,20 +264,12 @@ mod tests {
             ..DiskCondition::initial(DiskId::new(1))
         };
         let layout = Layout::new(Topology {
-            cluster: ClusterId::new(1),
             epoch: Epoch::new(5),
-            data_groups: Vec::new(),
-            nodes: Vec::new(),
-            disks: Vec::new(),
-            pools: Vec::new(),
-            placement_groups: Vec::new(),
-            meta_nodes: Vec::new(),
-            write_pool: PoolId::new(0),
-            storage_classes: std::collections::BTreeMap::new(),
             maintenance: Maintenance {
                 conditions: vec![gone],
                 ..Maintenance::default()
             },
+            ..empty_topology()
         });
         let mut status = cairn_admin_api::status::example();
         let records = Records {
