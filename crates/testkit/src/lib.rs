@@ -7,9 +7,9 @@
 //! crate's subject: the service under test, and the faults that its tests need.
 //!
 //! This crate uses only `cairn-storage` and crates below it. A build of the workspace enables all
-//! features, so the tests of `cairn-schema` and `cairn-catalog` wait for every dependency, and are
-//! compiled again after each change to one. Fixtures therefore assemble an engine, keys or
-//! identities themselves.
+//! features, so a change to any dependency compiles the tests of `cairn-schema`, `cairn-catalog`
+//! and `cairn-storage` again. Fixtures therefore call the constructors of the engine, the keys and
+//! the identities themselves, with the clients from here.
 //!
 //! The unit tests of a crate that this one uses, such as `cairn-client`, cannot get that crate's
 //! types from here: they belong to a second copy of the crate. Integration tests can.
