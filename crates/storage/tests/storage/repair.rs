@@ -21,9 +21,7 @@ use cairn_storage::{Repair, Storage, StorageConfig};
 use cairn_testkit::topology::CLUSTER;
 use cairn_testkit::wait::until;
 use cairn_types::cluster::Profile;
-use cairn_types::id::{
-    BlobId, DiskId, Epoch, GroupId, NodeId, PlacementGroupId,
-};
+use cairn_types::id::{BlobId, DiskId, Epoch, GroupId, NodeId, PlacementGroupId};
 use cairn_types::object::Extent;
 use futures::future::join_all;
 
