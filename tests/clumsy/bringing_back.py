@@ -7,7 +7,7 @@ from dataclasses import replace
 from subprocess import CompletedProcess
 
 from client import BUCKET, Client
-from ledger import ARCHIVE_PREFIX, Write, read
+from key_model import ARCHIVE_PREFIX, Write, read
 from play import SIZES, Operator
 from shell import last_lines
 from violation import Violation
@@ -65,14 +65,14 @@ def bring_back_files(operator: Operator, admin: Admin) -> None:
 def run(operator: Operator, admin: Admin, command: list[str], changes: dict[str, bytes], is_partial: bool | None):
     """Runs a restore that must make exactly `changes`. Its exit code must show whether objects are left out."""
     result = admin(*command)
-    has_archive = any(key.startswith(ARCHIVE_PREFIX) for key in operator.ledger.writes)
+    has_archive = any(key.startswith(ARCHIVE_PREFIX) for key in operator.model.writes)
     codes = {0, 2} if is_partial is None or (has_archive and not is_partial) else {2 if is_partial else 0}
     if result.returncode not in codes:
         raise Violation("brought-back", f"exit {result.returncode}: {last_lines(result.stdout + result.stderr, 8)}")
     for key, content in changes.items():
-        operator.ledger.last_write_time = time.time()
-        operator.ledger.writes.setdefault(key, []).append(Write(content, operator.ledger.last_write_time))
-    if difference := operator.ledger.compare(operator.client()):
+        operator.model.last_write_time = time.time()
+        operator.model.writes.setdefault(key, []).append(Write(content, operator.model.last_write_time))
+    if difference := operator.model.compare(operator.client()):
         raise Violation("brought-back", difference.description)
 
 

@@ -9,7 +9,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 from client import BUCKET, Client
-from ledger import read
+from key_model import read
 from machine import Configuration, Machine
 from owner import Owner
 from play import AREAS, Claim, Operator
@@ -42,7 +42,7 @@ SLEEP_SECONDS = 6
 def start_and_compare(owner: Owner, machine: Machine, moment: float = math.inf) -> str | None:
     if refusal := machine.start_or_get_refusal():
         return f"{machine.name} does not start: {refusal}"
-    difference = owner.ledger.compare(machine.client, moment)
+    difference = owner.model.compare(machine.client, moment)
     return difference and f"on {machine.name}, {difference.description}"
 
 
@@ -52,7 +52,7 @@ def read_availability(_owner: Owner, status: Status) -> str:
 
 def read_everything(owner: Owner, promise: str) -> str | None:
     """A problem in the status excuses an error, but nothing excuses a wrong result, not even for a moment."""
-    difference = owner.ledger.compare(owner.client())
+    difference = owner.model.compare(owner.client())
     if difference and not difference.is_unavailable:
         raise Violation("acknowledged", f"{difference.description}\nstatus: {owner.status()}")
     return difference.description if difference and promise == "all reads succeed" else None
@@ -72,7 +72,7 @@ def read_survival(owner: Owner, status: Status) -> tuple[int, bool] | None:
 def lose_disks(owner: Owner, promise: tuple[int, bool]) -> str | None:
     count, needs_key = promise
     # The loss of a disk that is harmed already would show little. A second attempt loses the same disks.
-    draw = random.Random(f"{owner.seed} {sum(map(len, owner.ledger.writes.values()))}")
+    draw = random.Random(f"{owner.seed} {sum(map(len, owner.model.writes.values()))}")
     disks = sorted(owner.disks, key=lambda disk: (disk in owner.harmed, draw.random()))
     with owner.discarding(owner.twin("copy")) as copy:
         owner.shell.run(f"rm -rf {' '.join(str(copy.outside(disk)) for disk in disks[:count])}")
@@ -149,7 +149,7 @@ def read_disk_backup(owner: Owner, status: Status) -> bool | None:
     age_ms = status.field("backup", "age_ms")
     if age_ms is None or not status.is_healthy or status.reports(DISK_BACKUP_FINDINGS):
         return None
-    return status.requested - age_ms / 1000 > owner.ledger.last_write_time or None
+    return status.requested - age_ms / 1000 > owner.model.last_write_time or None
 
 
 def restore_metadata(owner: Owner, _is_current: bool) -> str | None:
@@ -207,7 +207,7 @@ def read_disuse(_operator: Operator, status: Status) -> bool | None:
 
 def write_while_quiet(operator: Operator, _is_unused: bool) -> str | None:
     operator.shell.record(f"echo note | aws s3 cp - s3://{BUCKET}/while-quiet")
-    if not operator.ledger.write(operator.client(), "while-quiet", b"note").is_success:
+    if not operator.model.write(operator.client(), "while-quiet", b"note").is_success:
         return None
     is_reported = operator.watch(lambda status: status.reports({"quiet-in-use"}) and not status.is_healthy)
     return None if is_reported else "a write reaches no backup, and the status has no problem for that"

@@ -203,7 +203,7 @@ def replace_metadata_nodes(operator: ClusterOperator) -> None:
 def read_everything(operator: ClusterOperator, _is_healthy: bool) -> str | None:
     if not operator.running("gateway"):
         return "no gateway is running"
-    difference = operator.ledger.compare(operator.client())
+    difference = operator.model.compare(operator.client())
     return difference and difference.description
 
 
@@ -224,7 +224,7 @@ def read_survival(operator: ClusterOperator, status: Status) -> int | None:
 def lose_nodes(operator: ClusterOperator, count: int) -> str | None:
     names = operator.random.sample(operator.running("storage") + operator.running("meta"), count)
     operator.halt(*names)
-    difference = operator.ledger.compare(operator.client())
+    difference = operator.model.compare(operator.client())
     operator.start(*names)
     if not operator.mistakes:
         operator.recover()

@@ -61,7 +61,7 @@ def set_up_a_backup(operator: ClusterOperator) -> None:
 
 @action(3, when=has_backup)
 def back_up(operator: ClusterOperator) -> None:
-    last_write_time = operator.ledger.last_write_time
+    last_write_time = operator.model.last_write_time
     result = operator.admin("backup", operator.random.choice(("now", "now", "verify")), "--wait", "--timeout", "30s")
     if not operator.mistakes:
         must_succeed(result, "command")
@@ -109,7 +109,7 @@ def lose_everything(operator: ClusterOperator) -> None:
     restore(operator, point_ms)
     operator.script("up")
     must_succeed(operator.admin("restore", "--wait", "--timeout", f"{RECOVERY_SECONDS}s"))
-    if difference := operator.ledger.give_up(point_ms / 1000, operator.client()):
+    if difference := operator.model.give_up(point_ms / 1000, operator.client()):
         raise Violation("backup", f"in the restored cluster, {difference.description}")
     operator.expect(lambda status: status.reports({"quiet"}), "unnoticed", "the restored cluster is not quiet")
     operator.check_claim(UNUSED)
@@ -228,7 +228,7 @@ def restored_server(operator: ClusterOperator, point_ms: int) -> Iterator[tuple[
             return f"the restore onto one server fails: {last_lines(result.stderr)}"
         if refusal := server.start_or_get_refusal():
             return f"the restored server does not start: {refusal}"
-        difference = operator.ledger.compare(server.client, point_ms / 1000)
+        difference = operator.model.compare(server.client, point_ms / 1000)
         return difference and f"on the restored server, {difference.description}"
 
     try:
@@ -243,10 +243,10 @@ def work_on_a_server(operator: ClusterOperator, point_ms: int) -> int:
     with restored_server(operator, point_ms) as (server, restore):
         if fault := restore():
             raise Violation("backup", fault)
-        assert not operator.ledger.give_up(point_ms / 1000, server.client)
+        assert not operator.model.give_up(point_ms / 1000, server.client)
         must_succeed(server.admin("promote"), "command")
         operator.shell.comment(f"{server.name} gets the object from-the-server")
-        operator.ledger.write(server.client, "from-the-server", operator.random.randbytes(70_000))
+        operator.model.write(server.client, "from-the-server", operator.random.randbytes(70_000))
         must_succeed(server.admin("backup", "now", "--wait"), "command")
         return server.status().field("full_backup", "restorable_ms")
 

@@ -76,7 +76,7 @@ def add_disks_and_follow_the_hint(operator: ClusterOperator) -> None:
 
 
 def compare_and_undo(operator: ClusterOperator, lost: object, undo: Callable[[], None]) -> str | None:
-    difference = operator.ledger.compare(operator.client())
+    difference = operator.model.compare(operator.client())
     undo()
     if not operator.mistakes:
         operator.recover()

@@ -215,7 +215,7 @@ def compare_objects(importer: Importer, _promise: str) -> str | None:
     """All objects had arrived before a mistake was made, so no later pass may be awaited then."""
 
     def find_fault() -> str | None:
-        difference = importer.ledger.compare(importer.server.client)
+        difference = importer.model.compare(importer.server.client)
         if difference and importer.mistakes and not difference.is_unavailable:
             raise Violation("imported", f"{difference.description}\nstatus: {importer.status()}")
         return difference and difference.description

@@ -12,7 +12,7 @@ from pathlib import Path
 import remedies
 from client import ACCESS_KEY, BUCKET, SECRET_KEY, Client
 from inbox import Inbox
-from ledger import ARCHIVE_PREFIX
+from key_model import ARCHIVE_PREFIX
 from machine import Configuration, Machine
 from play import RECOVERY_SECONDS, Claim, Operator, Repertoire
 from shell import Shell
@@ -181,7 +181,7 @@ class Owner(Operator):
     def give_up(self, moment: float) -> None:
         """Accepts the loss of the writes since `moment`, and of no others."""
         self.provoked.add("quiet")
-        if difference := self.ledger.give_up(moment, self.client()):
+        if difference := self.model.give_up(moment, self.client()):
             raise Violation("acknowledged", f"more is lost than was given up: {difference.description}")
 
     def new_disk(self) -> Path:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from client import BUCKET, Client
-from ledger import Ledger
+from key_model import KeyModel
 from shell import Shell
 from status import Status
 from violation import Violation
@@ -73,7 +73,7 @@ class Operator(ABC):
     def __init__(self, seed: int, shell: Shell, actions: Repertoire, claims: Sequence[Claim]) -> None:
         self.seed, self.shell, self.actions, self.claims = seed, shell, actions, claims
         self.random = random.Random(seed)
-        self.ledger = Ledger()
+        self.model = KeyModel()
         self.mistakes: list[Mistake] = []
         # Promises that have held, by the kind of their claim.
         self.cashed: dict[str, object] = {}
@@ -158,7 +158,7 @@ class Operator(ABC):
             self.put(key, None if self.random.random() < 0.2 else self.random.randbytes(size))
 
     def put(self, key: str, content: bytes | None, storage_class: str = "STANDARD") -> None:
-        response = self.ledger.write(self.client(), key, content, {"x-amz-storage-class": storage_class})
+        response = self.model.write(self.client(), key, content, {"x-amz-storage-class": storage_class})
         if content is None:
             self.shell.record(f"aws s3 rm s3://{BUCKET}/{key}")
         else:

@@ -5,7 +5,7 @@ import shutil
 import time
 
 from client import ACCESS_KEY, BUCKET, SECRET_KEY, Client
-from ledger import read
+from key_model import read
 from machine import Configuration, Machine
 from play import AREAS, KEYS, RECOVERY_SECONDS, Claim, Mistake, Repertoire
 from remedies import has_findings
@@ -192,7 +192,7 @@ def compare_sites(replicator: Replicator, _is_healthy: bool) -> str | None:
 
     def find_fault() -> str | None:
         for site in replicator.sites:
-            if difference := replicator.ledger.compare(site.client):
+            if difference := replicator.model.compare(site.client):
                 return f"at {site.name}, {difference.description}"
             if fault := replicator.find_lost_lock(site):
                 return fault

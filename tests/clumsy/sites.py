@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable, Sequence
 
 from client import BUCKET
-from ledger import Write, read
+from key_model import Write, read
 from machine import Configuration, Machine
 from play import NOTICE_SECONDS, POLL_INTERVAL_SECONDS, Claim, Operator, Repertoire
 from shell import Shell, last_lines
@@ -54,13 +54,13 @@ class SiteOperator(Operator):
             key = f"locked-{number}"
             content = self.random.randbytes(30_000)
             self.shell.comment(f"{site.name} gets {key}, with {lock}")
-            response = self.ledger.write(site.client, key, content, lock)
+            response = self.model.write(site.client, key, content, lock)
             assert response.is_success, response
             self.locked[key] = (response.version, content)
 
     def allow_either(self, key: str, content: bytes | None) -> None:
         """Records a change that a server may or may not follow."""
-        self.ledger.writes.setdefault(key, []).append(Write(content))
+        self.model.writes.setdefault(key, []).append(Write(content))
 
     def find_lost_lock(self, site: Machine) -> str | None:
         """Returns a description of a locked version that a site has lost, or would delete."""

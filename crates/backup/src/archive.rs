@@ -6,7 +6,7 @@
 //! <cluster>-<history>/packs/<volume>-<number>  the items' bytes, one after the other, cut every 8 MiB
 //! <cluster>-<history>/damaged/<volume>         empty; no new point may use the volume
 //! <cluster>-<history>/checks                   Checks, in JSON
-//! <cluster>-<history>/locks                    Ledger, in JSON; only in a place with Object Lock
+//! <cluster>-<history>/locks                    VolumeLocks, in JSON; only in a place with Object Lock
 //! ```
 //!
 //! `history` is the time at which the store's history began, or 0, so that a restored or copied store never writes
@@ -48,7 +48,7 @@ use tokio::sync::OnceCell;
 
 use crate::error::Error;
 pub(crate) use inventory::{Inventory, KnownSizes};
-pub(crate) use locks::Ledger;
+pub(crate) use locks::VolumeLocks;
 use locks::locker::Locker;
 use point::{Point, PointId, point_name};
 use slots::PackSlots;

@@ -74,7 +74,7 @@
 //! | 57 | work records | name | `WorkRow` | |
 //! | 58 | cluster keys | name | `ClusterKeyRow` | |
 //! | 60 | quotas | – | `QuotasRow` | epoch of the quotas in 61 |
-//! | 61 | ledgers | owner | `Ledger` | |
+//! | 61 | ledgers | owner | `QuotaLedger` | |
 //! | 6e | topology changes | previous epoch modulo 2,048, u64 | `ChangedIds` | a cache fetches only what has changed |
 //! | 70 | identity totals | – | `IdentityTotalsRow` | latest revision and total length of the identity records |
 //! | 71 | identity records | owner text, name | `RevisionRow` | place of the value in 72; the records of an owner are contiguous |

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use cairn_types::account::CanonicalId;
 use cairn_types::id::{BucketId, Epoch, GroupId};
-use cairn_types::namespace::quota::{AllowanceChange, Ledger, OwnerQuotas, Share, Usage};
+use cairn_types::namespace::quota::{AllowanceChange, OwnerQuotas, QuotaLedger, Share, Usage};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{
     DataMutation, DataQuery, DataView, Refusal, RootMutation, RootQuery, RootView,
@@ -127,7 +127,7 @@ impl Quotas {
     ///
     /// Buckets that are reserved after the change of the limits count from their creation. Earlier ones may
     /// not be listed yet, so their creation is finished first.
-    async fn counted_ledger(&self, owner: &CanonicalId) -> Result<Ledger, MutateError> {
+    async fn counted_ledger(&self, owner: &CanonicalId) -> Result<QuotaLedger, MutateError> {
         let (mut ledger, creating) = self.ledger(owner).await?;
         if !ledger.needs_count {
             return Ok(ledger);
@@ -157,7 +157,7 @@ impl Quotas {
     }
 
     /// Withdraws all allowances, and sets each reservation of `ledger` to the usage of its group.
-    async fn reclaim(&self, ledger: &mut Ledger) -> Result<(), MutateError> {
+    async fn reclaim(&self, ledger: &mut QuotaLedger) -> Result<(), MutateError> {
         let groups = ledger.reserved.keys();
         try_join_all(
             groups.map(|&group| self.set_allowance(ledger, group, Usage::ZERO, Vec::new())),
@@ -170,7 +170,10 @@ impl Quotas {
         Ok(())
     }
 
-    async fn ledger(&self, owner: &CanonicalId) -> Result<(Ledger, Vec<BucketId>), QueryError> {
+    async fn ledger(
+        &self,
+        owner: &CanonicalId,
+    ) -> Result<(QuotaLedger, Vec<BucketId>), QueryError> {
         let query = RootQuery::Ledger(owner.clone());
         match self.buckets.meta().query_root(query).await?.value {
             RootView::Ledger { ledger, creating } => Ok((ledger, creating)),
@@ -179,7 +182,7 @@ impl Quotas {
     }
 
     /// Stores a changed ledger under its next revision.
-    async fn store(&self, ledger: &mut Ledger) -> Result<(), MutateError> {
+    async fn store(&self, ledger: &mut QuotaLedger) -> Result<(), MutateError> {
         ledger.revision = ledger.next_revision();
         let put = RootMutation::PutLedger(ledger.clone());
         self.buckets.meta().mutate_root(put).await.map(drop)
@@ -194,14 +197,14 @@ impl Quotas {
     }
 
     /// Returns the shares of all groups in a ledger, in the order of the groups.
-    async fn shares(&self, ledger: &Ledger) -> Result<Vec<Share>, QueryError> {
+    async fn shares(&self, ledger: &QuotaLedger) -> Result<Vec<Share>, QueryError> {
         let groups = ledger.reserved.keys();
         try_join_all(groups.map(|&group| self.share(&ledger.owner, group))).await
     }
 
     async fn set_allowance(
         &self,
-        ledger: &Ledger,
+        ledger: &QuotaLedger,
         group: GroupId,
         allowance: Usage,
         buckets: Vec<BucketId>,

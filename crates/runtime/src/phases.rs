@@ -4,7 +4,7 @@
 //! waits. Several waits can be open at once, but each moment counts for one [`Phase`], so the phases add up to the
 //! duration. Outside a request, the functions of this module have no effect.
 
-mod ledger;
+mod times;
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use cairn_types::id::DiskId;
 use serde::{Deserialize, Serialize};
 
 use crate::{Mutex, SharedClock};
-use ledger::Ledger;
+use times::PhaseTimes;
 
 tokio::task_local! {
     static CURRENT: Option<Stopwatch>;
@@ -91,7 +91,7 @@ pub struct Stopwatch(Arc<SharedStopwatch>);
 
 struct SharedStopwatch {
     clock: SharedClock,
-    ledger: Mutex<Ledger>,
+    times: Mutex<PhaseTimes>,
 }
 
 /// Open wait of a request, which ends on drop. Each end of it costs one reading of the clock.
@@ -152,8 +152,8 @@ impl Phases {
 impl Stopwatch {
     /// Starts to measure a request in the phase `Deciding`. `now` is the monotonic time of `clock`.
     pub fn start(clock: SharedClock, now: Duration) -> Self {
-        let ledger = Mutex::new(Ledger::new(now));
-        Self(Arc::new(SharedStopwatch { clock, ledger }))
+        let times = Mutex::new(PhaseTimes::new(now));
+        Self(Arc::new(SharedStopwatch { clock, times }))
     }
 
     /// Makes the stopwatch current while `future` is polled.
@@ -168,21 +168,21 @@ impl Stopwatch {
 
     /// Sets the phase that applies from now on without a [`Wait`]. Returns the monotonic time.
     pub fn enter(&self, phase: Phase) -> Duration {
-        self.update(|ledger| ledger.enter(phase))
+        self.update(|times| times.enter(phase))
     }
 
     /// Returns the measurement up to the monotonic time `now`.
     pub fn read(&self, now: Duration) -> Timing {
-        let mut ledger = self.0.ledger.lock();
-        ledger.advance(now);
-        ledger.timing()
+        let mut times = self.0.times.lock();
+        times.advance(now);
+        times.timing()
     }
 
-    fn update(&self, change: impl FnOnce(&mut Ledger)) -> Duration {
+    fn update(&self, change: impl FnOnce(&mut PhaseTimes)) -> Duration {
         let now = self.0.clock.monotonic();
-        let mut ledger = self.0.ledger.lock();
-        ledger.end_stretch(now);
-        change(&mut ledger);
+        let mut times = self.0.times.lock();
+        times.end_stretch(now);
+        change(&mut times);
         now
     }
 }
@@ -197,7 +197,7 @@ impl Wait {
     fn open(phase: Phase, disk: Option<DiskId>) -> Self {
         let stopwatch = current();
         if let Some(stopwatch) = &stopwatch {
-            stopwatch.update(|ledger| ledger.open(phase, disk));
+            stopwatch.update(|times| times.open(phase, disk));
         }
         Self {
             stopwatch,
@@ -210,7 +210,7 @@ impl Wait {
 impl Drop for Wait {
     fn drop(&mut self) {
         if let Some(stopwatch) = &self.stopwatch {
-            stopwatch.update(|ledger| ledger.close(self.phase, self.disk));
+            stopwatch.update(|times| times.close(self.phase, self.disk));
         }
     }
 }
@@ -228,7 +228,7 @@ pub fn wait_for_disk(disk: DiskId) -> Wait {
 /// Notes that the current request goes on without a late disk.
 pub fn leave_out(disk: DiskId) {
     if let Some(stopwatch) = current() {
-        stopwatch.0.ledger.lock().leave_out(disk);
+        stopwatch.0.times.lock().leave_out(disk);
     }
 }
 
@@ -238,7 +238,7 @@ pub fn leave_out(disk: DiskId) {
 /// far, and moves to the other phases if `is_client_done`.
 pub fn settle_overlap(is_client_done: bool) {
     if let Some(stopwatch) = current() {
-        stopwatch.update(|ledger| ledger.settle_overlap(is_client_done));
+        stopwatch.update(|times| times.settle_overlap(is_client_done));
     }
 }
 

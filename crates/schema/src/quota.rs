@@ -1,7 +1,7 @@
 //! Conversion of the quotas of owners.
 
 use cairn_types::id::{BucketId, Epoch, GroupId};
-use cairn_types::namespace::quota::{AllowanceChange, Ledger, OwnerQuotas, Share, Usage};
+use cairn_types::namespace::quota::{AllowanceChange, OwnerQuotas, QuotaLedger, Share, Usage};
 
 use crate::field::{DecodeError, Field};
 use crate::proto;
@@ -21,8 +21,8 @@ impl From<proto::Usage> for Usage {
     }
 }
 
-impl From<&Ledger> for proto::Ledger {
-    fn from(ledger: &Ledger) -> Self {
+impl From<&QuotaLedger> for proto::Ledger {
+    fn from(ledger: &QuotaLedger) -> Self {
         let reserved = ledger.reserved.iter().map(|(group, &usage)| Reservation {
             group: group.get().into(),
             usage: Some(usage.into()),
@@ -37,7 +37,7 @@ impl From<&Ledger> for proto::Ledger {
     }
 }
 
-impl TryFrom<proto::Ledger> for Ledger {
+impl TryFrom<proto::Ledger> for QuotaLedger {
     type Error = DecodeError;
 
     fn try_from(message: proto::Ledger) -> Result<Self, DecodeError> {

@@ -1,7 +1,7 @@
 //! Sends a message when a finding begins, gets worse or ends, and a heartbeat while the store runs.
 //!
 //! A single server, and each metadata node of a cluster, follows the periodic checks of its [`Monitor`]. Only one of
-//! them sends: the root group's leader, or without one the first reachable node by name. The sender's `ledger` holds
+//! them sends: the root group's leader, or without one the first reachable node by name. The sender's `alert_log` holds
 //! what was announced and delivered. It is stored in the root group, and is part of each node's status, so that a node
 //! can take over even without a majority. A message is sent at least once: it is repeated only if its sender ends
 //! before it has recorded the delivery, or if each side of a split network has a sender.
@@ -14,14 +14,14 @@
 //! |---|---|
 //! | `observation`, `visibility` | the findings of one check, and those that it could not have seen |
 //! | `watch` | the times for which findings are present or gone, and their graces |
-//! | `ledger`, `decision` | the announced alerts; the changes that cause a message, reminders and the cap |
-//! | `store` | the ledger in the root group, or in a file while that has no leader |
+//! | `alert_log`, `decision` | the announced alerts; the changes that cause a message, reminders and the cap |
+//! | `store` | the alert log in the root group, or in a file while that has no leader |
 //! | `secrets` | the channels' secret files, which are read again after each check |
 //! | `sender`, `heartbeat` | the turn of this process, deliveries and retries; the heartbeat |
 
+mod alert_log;
 mod decision;
 mod heartbeat;
-mod ledger;
 mod observation;
 mod secrets;
 mod sender;
@@ -49,15 +49,15 @@ use tokio::sync::mpsc;
 
 use crate::monitor::Monitor;
 
+use alert_log::AlertLog;
 use heartbeat::Pulse;
-use ledger::Ledger;
 use secrets::SecretFiles;
 use sender::Sender;
 
 /// Age at which a view is withdrawn, so that another node takes over from a sender that hangs.
 const VIEW_TIMEOUT: Duration = Duration::from_mins(2);
 
-/// Maximum number of results of tests that wait to be entered into the ledger.
+/// Maximum number of results of tests that wait to be entered into the alert log.
 const TESTS_MAX: usize = 32;
 
 /// Request that any process sends to the alerts of the root group's leader.
@@ -231,12 +231,12 @@ pub async fn may_be_trial(meta: &MetaClient) -> Option<bool> {
 
 /// Returns the alerts that were announced and have not ended, causes first.
 pub fn open_alerts(status: &AlertsStatus) -> Vec<Alert> {
-    newest_ledger(status).map_or_else(Vec::new, |ledger| ledger.active())
+    newest_alert_log(status).map_or_else(Vec::new, |alert_log| alert_log.active())
 }
 
-/// Returns the newest ledger that a reachable node has.
-fn newest_ledger(status: &AlertsStatus) -> Option<Ledger> {
+/// Returns the newest alert log that a reachable node has.
+fn newest_alert_log(status: &AlertsStatus) -> Option<AlertLog> {
     let views = status.views.iter().map(|(_, view)| view);
     let newest = views.max_by_key(|view| &view.edition)?;
-    Ledger::from_json(newest.ledger.as_bytes())
+    AlertLog::from_json(newest.alert_log.as_bytes())
 }

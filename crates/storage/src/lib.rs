@@ -28,7 +28,7 @@
 //!
 //! - `shards` is a disk in service, with its writers, readers, garbage collector and scrub.
 //! - `epochs` rejects writers whose epoch of a placement group is outdated.
-//! - `ledger` holds the index and the state that changes together with it, and defines the order of
+//! - `registry` holds the index and the state that changes together with it, and defines the order of
 //!   the steps in writes and removals.
 //! - `index` maps each shard to the locations of its cells.
 //! - `recovery` makes index and segments agree when a disk is opened.
@@ -48,10 +48,10 @@ pub mod identity;
 pub mod index;
 mod intake;
 pub mod label;
-pub mod ledger;
 pub mod memory;
 pub mod record;
 pub mod recovery;
+pub mod registry;
 mod repair;
 mod resources;
 pub mod scan;

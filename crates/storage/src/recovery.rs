@@ -15,10 +15,10 @@
 //! hold: its last cell lies in a part of the segment that was certainly synced, and no other attempt has
 //! produced the shard. Otherwise its cells are neither used nor freed.
 //!
-//! A segment whose file is missing or too short stays in the ledger with its old length, and is never written again.
+//! A segment whose file is missing or too short stays in the registry with its old length, and is never written again.
 //! `shards::losses` then finds its lost cells.
 //!
-//! If the index has no room, it is only read. All changes then wait in one batch, with which the ledger is stalled.
+//! If the index has no room, it is only read. All changes then wait in one batch, with which the registry is stalled.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
@@ -30,8 +30,8 @@ use crate::disk::{Disk, is_full};
 use crate::epochs::{self, EpochTable, EpochTableError};
 use crate::index::rows::{CellLocation, CounterRow, GarbageRow, SegmentRow, ShardRow};
 use crate::index::{Batch, Index, IndexError, LiveBytes};
-use crate::ledger::{Ledger, LedgerState, SpaceUsage};
 use crate::record::{HEADER_LEN, Header, RECORD_LEN_MAX, RecordKind, Seed};
+use crate::registry::{RegistryState, ShardRegistry, SpaceUsage};
 use crate::resources::DiskResources;
 use crate::scan::{ScanRange, ScanSummary, ScannedRecord, is_sealed, scan};
 
@@ -62,7 +62,7 @@ pub enum RecoveryError {
 #[derive(Debug)]
 pub struct RecoveredDisk {
     /// Index and the matching in-memory state.
-    pub ledger: Ledger,
+    pub registry: ShardRegistry,
     /// Number and end offset of each segment that the writers will continue to append to. There is at most
     /// one segment per writer.
     pub open: Vec<(u32, u64)>,
@@ -608,17 +608,17 @@ impl<'a> Recovery<'a> {
             usage.add_live(&row.cells);
             usage.move_to_garbage(&row);
         }
-        let mut state = LedgerState::new(usage, advanced, self.indexed.counters);
+        let mut state = RegistryState::new(usage, advanced, self.indexed.counters);
         state.live_bytes = self.indexed.live_bytes;
-        let ledger = Ledger::new(self.index, state);
+        let registry = ShardRegistry::new(self.index, state);
         if is_read_only {
-            ledger.stall_with(self.batch);
+            registry.stall_with(self.batch);
         } else if is_changed {
             // An unchanged index is not written, because each restart would add a table, and cause compactions.
-            ledger.index().write_stamped(self.batch)?;
+            registry.index().write_stamped(self.batch)?;
         }
         Ok(RecoveredDisk {
-            ledger,
+            registry,
             open,
             report: self.report,
         })

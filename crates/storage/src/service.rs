@@ -30,7 +30,7 @@ pub use self::compute::ComputeService;
 pub use self::disks::DisksService;
 use self::pieces::CellAssembler;
 pub use self::repair::RepairService;
-use crate::ledger::WriteConflict;
+use crate::registry::WriteConflict;
 use crate::shards::{
     CellFrames, CellSlice, OutOfService, ReadError, ShardSummary, ShardWriter, Shards, WriteError,
 };

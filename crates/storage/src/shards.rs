@@ -15,9 +15,9 @@ use crate::disk::{Disk, Space};
 use crate::epochs;
 use crate::index::IndexError;
 use crate::label::Label;
-use crate::ledger::{Ledger, Purpose, SpaceTotals, WriteConflict};
 use crate::record::{CELL_LEN_MAX, Seed};
 use crate::recovery::{RecoveryError, RecoveryReport, recover};
+use crate::registry::{Purpose, ShardRegistry, SpaceTotals, WriteConflict};
 use crate::resources::DiskResources;
 
 mod adjacent;
@@ -150,7 +150,7 @@ pub(crate) struct Core {
     disk: Arc<dyn Disk>,
     label: Label,
     seed: Seed,
-    ledger: Ledger,
+    registry: ShardRegistry,
     clock: SharedClock,
     read_grace: Duration,
     write_samples: WriteSamples,
@@ -223,7 +223,7 @@ impl Shards {
             disk,
             label,
             seed,
-            ledger: recovered.ledger,
+            registry: recovered.registry,
             clock,
             read_grace,
             write_samples: WriteSamples::new(opened_at, disk_metrics.written_bytes.get()),
@@ -304,7 +304,7 @@ impl Shards {
         if is_full && !matches!(purpose, Purpose::Move { .. }) {
             return Err(WriteError::Full);
         }
-        let sequence = self.core.ledger.begin(blob, shard, epoch, purpose)?;
+        let sequence = self.core.registry.begin(blob, shard, epoch, purpose)?;
         let writer = (0..self.writers.len())
             .min_by_key(|writer| self.writers.get(*writer).map(SegmentWriter::load))
             .unwrap_or(0);
@@ -400,7 +400,7 @@ impl Shards {
         self.core.check_in_service()?;
         let now = self.core.monotonic();
         let until = now + millis(lease.min(MAX_PIN_TIMEOUT));
-        if self.core.ledger.pin(blobs, now, until, PINS_MAX) {
+        if self.core.registry.pin(blobs, now, until, PINS_MAX) {
             Ok(())
         } else {
             Err(WriteError::Invalid("too many blobs are pinned"))
@@ -503,7 +503,7 @@ impl Shards {
 
     /// Returns a reference that is alive until the disk has been dropped and its index is closed.
     pub(crate) fn open_marker(&self) -> Weak<()> {
-        self.core.ledger.index().open_marker()
+        self.core.registry.index().open_marker()
     }
 
     /// Closes the disk: completes accepted writes, frees preallocated space and flushes the index. Blocks.
@@ -515,7 +515,7 @@ impl Shards {
         damage::save(&self.core);
         scrub::save_progress(&self.core);
         if self.core.check_writable().is_ok()
-            && let Err(error) = self.core.ledger.index().flush()
+            && let Err(error) = self.core.registry.index().flush()
         {
             tracing::warn!(%error, "failed to flush the index of a disk");
         }
@@ -537,7 +537,7 @@ impl Core {
     /// operations that change the index.
     pub(crate) fn check_writable(&self) -> Result<(), WriteError> {
         self.check_not_read_only()?;
-        if self.ledger.is_stalled() {
+        if self.registry.is_stalled() {
             return Err(WriteError::Full);
         }
         Ok(())
@@ -587,13 +587,13 @@ impl Core {
     fn cached_status(&self) -> Result<DiskStatus, OutOfService> {
         self.check_in_service()?;
         let mut space = self.last_space();
-        if self.ledger.is_stalled() {
+        if self.registry.is_stalled() {
             // Report no free space, so that writers choose other disks.
             space.available_bytes = 0;
         }
         Ok(DiskStatus {
             space,
-            totals: self.ledger.totals(),
+            totals: self.registry.totals(),
             damaged_cells: self.damaged.count(),
         })
     }
@@ -604,17 +604,17 @@ impl Core {
         // The removal meets and reports the same error.
         let _ = blobs
             .iter()
-            .try_for_each(|blob| self.ledger.index().shards_of(*blob).map(drop));
+            .try_for_each(|blob| self.registry.index().shards_of(*blob).map(drop));
     }
 
     fn update_gauges(&self, space: Space) {
-        self.metrics.set_space(space, self.ledger.totals());
+        self.metrics.set_space(space, self.registry.totals());
     }
 
     fn advance_epoch(&self, group: PlacementGroupId, epoch: Epoch) -> Result<(), WriteError> {
         self.check_in_service()?;
         let _lock = self.epochs_file.lock();
-        let Some(table) = self.ledger.raised_epochs(group, epoch) else {
+        let Some(table) = self.registry.raised_epochs(group, epoch) else {
             return Ok(());
         };
         // First make the epoch durable, then apply it, and only then acknowledge it. A read-only disk rejects
@@ -624,7 +624,7 @@ impl Core {
                 .replace_file(epochs::FILE_NAME, &table.encode())
                 .map_err(|error| self.handle_write_error("write epochs", &error))?;
         }
-        self.ledger.set_epoch(group, epoch);
+        self.registry.set_epoch(group, epoch);
         Ok(())
     }
 
@@ -637,7 +637,7 @@ impl Core {
         }
         if !matches!(error, IndexError::Stalled) {
             tracing::warn!(disk = %self.label.disk, %error, "disk rejects writes until its index has space");
-            self.ledger.stall();
+            self.registry.stall();
         }
         OutOfService(error.to_string())
     }

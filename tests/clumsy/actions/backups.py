@@ -18,7 +18,7 @@ def has_backup_place(owner: Owner) -> bool:
 
 @action(3, when=lambda owner: owner.backup)
 def back_up(owner: Owner) -> None:
-    last_write_time = owner.ledger.last_write_time
+    last_write_time = owner.model.last_write_time
     if owner.machine.admin("backup", owner.random.choice(("now", "now", "verify")), "--wait").returncode:
         if not owner.mistakes:
             owner.expect(lambda status: status.reports(BACKUP_FINDINGS), "unnoticed", "a backup has failed")

@@ -12,7 +12,7 @@ BUCKET = "drafts"
 
 @action(2, when=lambda owner: not owner.mistakes and owner.status().is_healthy)
 def delete_a_bucket(owner: Owner) -> None:
-    """The ledger shows that the other bucket loses nothing."""
+    """The model shows that the other bucket loses nothing."""
     owner.must("bucket", "create", BUCKET, "--versioning")
     client = replace(owner.client(), bucket=BUCKET)
     writes = [client.request("PUT", f"draft-{number % 5}", b"draft") for number in range(12)]

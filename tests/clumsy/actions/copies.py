@@ -55,7 +55,7 @@ def let_rules_fall_due(owner: Owner, trial: Machine, moment: float) -> None:
     trial.start()
     deadline = time.monotonic() + WATCH_SECONDS
     while time.monotonic() < deadline:
-        if difference := owner.ledger.compare(trial.client, moment):
+        if difference := owner.model.compare(trial.client, moment):
             raise Violation("copy", f"a restored store has not stayed as it was: {difference.description}")
         time.sleep(1)
 

@@ -116,7 +116,7 @@ def read_disks_elsewhere(owner: Owner) -> None:
         owner.write_keys([laptop.outside(laptop.configuration.key_file)])
     if refusal := laptop.start_or_get_refusal("--accept-outdated"):
         raise Violation("survives", f"half of the disks do not start on another machine: {refusal}")
-    if difference := owner.ledger.compare(laptop.client, taken):
+    if difference := owner.model.compare(laptop.client, taken):
         raise Violation("survives", f"on another machine with half of the disks, {difference.description}")
     if owner.random.random() < 0.5:
         owner.shell.record(f"{laptop.name}: echo note | aws s3 cp - s3://data/written-elsewhere")

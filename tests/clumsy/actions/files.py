@@ -70,7 +70,7 @@ def damage_a_file_of_the_only_disk(owner: Owner) -> None:
         damage(owner, file, owner.old_version(owner.root / file.relative_to(copy.root)))
         if not copy.try_start():
             return
-        difference = owner.ledger.compare(copy.client)
+        difference = owner.model.compare(copy.client)
         if difference and not owner.watch(lambda _: not copy.status().is_healthy):
             raise Violation("unnoticed", f"{copy.name} is healthy, but {difference.description}")
 

@@ -89,7 +89,7 @@ def mistype_all_directories(owner: Owner) -> None:
 @action(1, ["disks"], when=lambda owner: not owner.mistakes)
 def name_the_parents(owner: Owner) -> None:
     parents = [directory.parent for directory in owner.machine.configuration.directories]
-    if start_once_with(owner, parents) and (difference := owner.ledger.compare(owner.client())):
+    if start_once_with(owner, parents) and (difference := owner.model.compare(owner.client())):
         raise Violation("guess", f"the server has made a new store beside the old one: {difference.description}")
     start_as_usual(owner)
 

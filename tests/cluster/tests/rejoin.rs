@@ -9,7 +9,7 @@ use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
 use cairn_cluster_tests::status::Status;
 use cairn_dev_tests::body::Pattern;
-use cairn_dev_tests::ledger::ObjectKind;
+use cairn_dev_tests::key_model::ObjectKind;
 use cairn_dev_tests::rng::Rng;
 use cairn_dev_tests::wait;
 use tokio::runtime::Runtime;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use cairn_cluster_tests::cluster::Cluster;
 use cairn_dev_tests::client::{Outcome, S3Client, SendError, SendResult, outcome};
-use cairn_dev_tests::ledger::{Ledger, ObjectKind};
+use cairn_dev_tests::key_model::{KeyModel, ObjectKind};
 use cairn_dev_tests::rng::Rng;
 use cairn_dev_tests::wait;
 use tokio::runtime::Runtime;
@@ -37,7 +37,7 @@ pub(crate) const DEFAULT_MIX: Mix = [
 /// Running writers. Each has its own bucket. They are paced, except in the long suites.
 pub(crate) struct Traffic {
     shared: Arc<TrafficState>,
-    writers: Vec<JoinHandle<Ledger>>,
+    writers: Vec<JoinHandle<KeyModel>>,
 }
 
 /// State that the writers share with the test.
@@ -53,14 +53,14 @@ struct TrafficState {
 
 /// Expected state of all keys after the writers have stopped.
 pub(crate) struct ExpectedObjects {
-    pub(crate) ledgers: Vec<Ledger>,
+    pub(crate) models: Vec<KeyModel>,
     pub(crate) failures: BTreeMap<String, u64>,
 }
 
 struct Writer {
     number: usize,
     mix: Mix,
-    ledger: Ledger,
+    model: KeyModel,
     rng: Rng,
     shared: Arc<TrafficState>,
 }
@@ -75,8 +75,8 @@ impl Traffic {
         mix: Mix,
     ) -> Self {
         let buckets = create_buckets(runtime, cluster, "traffic", writers);
-        let ledgers = buckets.iter().map(|bucket| Ledger::new(bucket)).collect();
-        Self::resume(runtime, cluster, rng, ledgers, mix)
+        let models = buckets.iter().map(|bucket| KeyModel::new(bucket)).collect();
+        Self::resume(runtime, cluster, rng, models, mix)
     }
 
     /// Starts new writers that continue from the expected state left by earlier writers.
@@ -84,7 +84,7 @@ impl Traffic {
         runtime: &Runtime,
         cluster: &Cluster,
         rng: &mut Rng,
-        ledgers: Vec<Ledger>,
+        models: Vec<KeyModel>,
         mix: Mix,
     ) -> Self {
         let shared = Arc::new(TrafficState {
@@ -95,11 +95,11 @@ impl Traffic {
             failures: Mutex::default(),
             slowest: Mutex::default(),
         });
-        let writers = ledgers.into_iter().enumerate().map(|(number, ledger)| {
+        let writers = models.into_iter().enumerate().map(|(number, model)| {
             let writer = Writer {
                 number,
                 mix,
-                ledger,
+                model,
                 rng: rng.fork(),
                 shared: Arc::clone(&shared),
             };
@@ -150,10 +150,10 @@ impl Traffic {
     pub(crate) fn stop(self, runtime: &Runtime) -> ExpectedObjects {
         self.shared.stops.store(true, Ordering::Relaxed);
         let writers = self.writers.into_iter();
-        let ledgers = writers.map(|writer| runtime.block_on(writer).unwrap());
-        let ledgers = ledgers.collect();
+        let models = writers.map(|writer| runtime.block_on(writer).unwrap());
+        let models = models.collect();
         ExpectedObjects {
-            ledgers,
+            models,
             failures: self.shared.failures.lock().unwrap().clone(),
         }
     }
@@ -162,7 +162,7 @@ impl Traffic {
 impl ExpectedObjects {
     /// Returns the number of acknowledged, refused and unknown operations.
     pub(crate) fn counts(&self) -> (u64, u64, u64) {
-        let sum = |count: fn(&Ledger) -> u64| self.ledgers.iter().map(count).sum();
+        let sum = |count: fn(&KeyModel) -> u64| self.models.iter().map(count).sum();
         (
             sum(|one| one.done),
             sum(|one| one.refused),
@@ -175,20 +175,20 @@ impl ExpectedObjects {
     /// compared.
     pub(crate) fn check(&mut self, runtime: &Runtime, cluster: &Cluster) -> u64 {
         let clients = cluster.clients();
-        for ledger in &mut self.ledgers {
-            runtime.block_on(ledger.resolve_unknown(&clients[0]));
+        for model in &mut self.models {
+            runtime.block_on(model.resolve_unknown(&clients[0]));
         }
         for client in &clients {
             let checks: Vec<_> = self
-                .ledgers
+                .models
                 .iter()
-                .map(|ledger| check(client, ledger))
+                .map(|model| check(client, model))
                 .collect();
             for one in checks {
                 runtime.block_on(one);
             }
         }
-        let objects = self.ledgers.iter().flat_map(Ledger::present);
+        let objects = self.models.iter().flat_map(KeyModel::present);
         let bytes: u64 = objects.map(|(_, len)| len).sum();
         bytes * u64::try_from(clients.len()).unwrap()
     }
@@ -203,10 +203,10 @@ impl ExpectedObjects {
     }
 }
 
-async fn check(client: &S3Client, ledger: &Ledger) {
-    ledger.check(client).await;
-    let expected: BTreeSet<&str> = ledger.present().map(|(key, _)| key).collect();
-    let listed = client.list_keys(ledger.bucket()).await;
+async fn check(client: &S3Client, model: &KeyModel) {
+    model.check(client).await;
+    let expected: BTreeSet<&str> = model.present().map(|(key, _)| key).collect();
+    let listed = client.list_keys(model.bucket()).await;
     let listed = listed.expect("list the bucket");
     let unique: BTreeSet<&str> = listed.iter().map(String::as_str).collect();
     assert_eq!(unique.len(), listed.len(), "a key is listed twice");
@@ -219,7 +219,7 @@ async fn check(client: &S3Client, ledger: &Ledger) {
 }
 
 impl Writer {
-    async fn run(mut self) -> Ledger {
+    async fn run(mut self) -> KeyModel {
         while !self.shared.stops.load(Ordering::Relaxed) {
             let kind = self.kind();
             let number = self.rng.below(key_count(kind));
@@ -244,14 +244,14 @@ impl Writer {
                 }
             }
         }
-        self.ledger
+        self.model
     }
 
     async fn change(&mut self, key: &str, kind: ObjectKind) -> Outcome {
         let deletes = self.rng.below(8) == 0;
-        let version = (!deletes).then(|| self.ledger.next_version());
+        let version = (!deletes).then(|| self.model.next_version());
         let client = self.rng.choose(&self.shared.clients).clone();
-        let bucket = self.ledger.bucket();
+        let bucket = self.model.bucket();
         let outcome = match (version, kind) {
             (Some(version), ObjectKind::Parts) => {
                 let put = kind.put(&client, bucket, key, version).await;
@@ -270,16 +270,16 @@ impl Writer {
                 outcome(&sent)
             }
         };
-        self.ledger.record_outcome(key, kind, version, outcome);
+        self.model.record_outcome(key, kind, version, outcome);
         outcome
     }
 
     async fn read_back(&mut self, key: &str) {
         let client = self.rng.choose(&self.shared.clients).clone();
         let started = Instant::now();
-        let sent = client.get(self.ledger.bucket(), key).await;
+        let sent = client.get(self.model.bucket(), key).await;
         self.record_time(started.elapsed());
-        if !self.ledger.verify(key, &sent) {
+        if !self.model.verify(key, &sent) {
             self.count_failure(format!("get: {}", reason(&sent)));
         }
     }
@@ -321,8 +321,9 @@ impl Writer {
     fn free_key(&self, kind: ObjectKind, number: u64) -> Option<String> {
         // A key with an unknown outcome stays blocked until the end of the test, so spare keys are tried in
         // its place.
-        let candidates = (0..64).map(|step| Ledger::key(self.number, kind, number + step * 1_000));
-        let mut free = candidates.filter(|key| !self.ledger.has_unknown_outcome(key));
+        let candidates =
+            (0..64).map(|step| KeyModel::key(self.number, kind, number + step * 1_000));
+        let mut free = candidates.filter(|key| !self.model.has_unknown_outcome(key));
         free.next()
     }
 }

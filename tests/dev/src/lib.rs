@@ -20,7 +20,7 @@ pub mod client;
 pub mod connection;
 pub mod fake_time;
 pub mod inline;
-pub mod ledger;
+pub mod key_model;
 pub mod lifecycle;
 pub mod metrics;
 pub mod policy;

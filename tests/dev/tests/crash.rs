@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_dev_tests::ledger::Ledger;
+use cairn_dev_tests::key_model::KeyModel;
 use cairn_dev_tests::rng::Rng;
 use cairn_dev_tests::server::Server;
 
@@ -23,44 +23,44 @@ fn acknowledged_writes_survive_thirty_kills() {
     // With the default grace, overwritten objects would fill the disk of a small machine.
     let options = options.env("CAIRN_STORAGE_READ_GRACE_MS", "500");
     let runtime = runtime();
-    let mut ledgers: Vec<Ledger> = (0..WRITERS).map(|_| Ledger::new(BUCKET)).collect();
+    let mut models: Vec<KeyModel> = (0..WRITERS).map(|_| KeyModel::new(BUCKET)).collect();
 
     for round in 0..ROUNDS {
         let server = Server::start(&options);
         let client = server.client();
-        runtime.block_on(resolve_unknown(&client, &mut ledgers));
+        runtime.block_on(resolve_unknown(&client, &mut models));
         if round == 0 {
             let created = runtime.block_on(client.create_bucket(BUCKET)).unwrap();
             assert_eq!(created.status, 200, "{}", created.text());
         }
-        for ledger in &mut ledgers {
-            runtime.block_on(ledger.check_recent(&client));
+        for model in &mut models {
+            runtime.block_on(model.check_recent(&client));
         }
-        runtime.block_on(check_listing(&client, &ledgers));
-        let load = Load::start(&runtime, &client, ledgers, &mut rng, 100);
+        runtime.block_on(check_listing(&client, &models));
+        let load = Load::start(&runtime, &client, models, &mut rng, 100);
         load.wait_for(1 + rng.below(MAX_DONE_IN_ROUND), ROUND_TIMEOUT);
         server.kill();
-        ledgers = load.end(&runtime);
+        models = load.end(&runtime);
     }
 
     let server = Server::start(&options);
     let client = server.client();
-    runtime.block_on(resolve_unknown(&client, &mut ledgers));
-    runtime.block_on(check(&client, &ledgers));
-    report(&ledgers);
+    runtime.block_on(resolve_unknown(&client, &mut models));
+    runtime.block_on(check(&client, &models));
+    report(&models);
     assert_eq!(server.error_lines(), Vec::<String>::new());
 
     // The data is still intact after a regular shutdown.
     assert!(server.terminate(Duration::from_secs(20)).success());
     let server = Server::start(&options);
-    runtime.block_on(check(&server.client(), &ledgers));
+    runtime.block_on(check(&server.client(), &models));
 }
 
-fn report(ledgers: &[Ledger]) {
-    let sum = |count: fn(&Ledger) -> u64| ledgers.iter().map(count).sum::<u64>();
-    let done = sum(|ledger| ledger.done);
-    let refused = sum(|ledger| ledger.refused);
-    let unknown = sum(|ledger| ledger.unknown);
+fn report(models: &[KeyModel]) {
+    let sum = |count: fn(&KeyModel) -> u64| models.iter().map(count).sum::<u64>();
+    let done = sum(|model| model.done);
+    let refused = sum(|model| model.refused);
+    let unknown = sum(|model| model.unknown);
     println!("crash: rounds {ROUNDS}, ok {done}, refused {refused}, unknown {unknown}");
     // A run without acknowledged or without interrupted operations proves nothing.
     assert!(done >= ROUNDS * 10, "only {done} acknowledged");

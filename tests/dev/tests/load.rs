@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use cairn_dev_tests::client::{Outcome, S3Client, outcome};
-use cairn_dev_tests::ledger::{Ledger, ObjectKind};
+use cairn_dev_tests::key_model::{KeyModel, ObjectKind};
 use cairn_dev_tests::rng::Rng;
 use cairn_dev_tests::wait;
 use tokio::runtime::Runtime;
@@ -18,24 +18,24 @@ use crate::fixture::BUCKET;
 pub(crate) const SMALL_PERCENT: u64 = 88;
 
 pub(crate) struct Load {
-    writers: Vec<JoinHandle<Ledger>>,
+    writers: Vec<JoinHandle<KeyModel>>,
     done: Arc<AtomicU64>,
 }
 
 impl Load {
-    /// Starts a writer for each ledger. They write the smallest `percent` of the usual mix of objects.
+    /// Starts a writer for each model. They write the smallest `percent` of the usual mix of objects.
     pub(crate) fn start(
         runtime: &Runtime,
         client: &S3Client,
-        ledgers: Vec<Ledger>,
+        models: Vec<KeyModel>,
         rng: &mut Rng,
         percent: u64,
     ) -> Self {
         let done = Arc::default();
-        let writers = ledgers.into_iter().enumerate().map(|(number, ledger)| {
+        let writers = models.into_iter().enumerate().map(|(number, model)| {
             let writer = Writer {
                 number,
-                ledger,
+                model,
                 percent,
                 rng: rng.fork(),
                 client: client.clone(),
@@ -60,8 +60,8 @@ impl Load {
         self.writers.iter().for_each(JoinHandle::abort);
     }
 
-    /// Returns the ledgers. The server must have been killed.
-    pub(crate) fn end(self, runtime: &Runtime) -> Vec<Ledger> {
+    /// Returns the models. The server must have been killed.
+    pub(crate) fn end(self, runtime: &Runtime) -> Vec<KeyModel> {
         self.writers
             .into_iter()
             .map(|writer| runtime.block_on(writer).unwrap())
@@ -69,23 +69,23 @@ impl Load {
     }
 }
 
-pub(crate) async fn resolve_unknown(client: &S3Client, ledgers: &mut [Ledger]) {
-    for ledger in ledgers {
-        ledger.resolve_unknown(client).await;
+pub(crate) async fn resolve_unknown(client: &S3Client, models: &mut [KeyModel]) {
+    for model in models {
+        model.resolve_unknown(client).await;
     }
 }
 
-pub(crate) async fn check(client: &S3Client, ledgers: &[Ledger]) {
-    for ledger in ledgers {
-        ledger.check(client).await;
+pub(crate) async fn check(client: &S3Client, models: &[KeyModel]) {
+    for model in models {
+        model.check(client).await;
     }
-    check_listing(client, ledgers).await;
+    check_listing(client, models).await;
 }
 
-pub(crate) async fn check_listing(client: &S3Client, ledgers: &[Ledger]) {
-    let expected: BTreeSet<&str> = ledgers
+pub(crate) async fn check_listing(client: &S3Client, models: &[KeyModel]) {
+    let expected: BTreeSet<&str> = models
         .iter()
-        .flat_map(Ledger::present)
+        .flat_map(KeyModel::present)
         .map(|(key, _)| key)
         .collect();
     let listed = client.list_keys(BUCKET).await.expect("list the bucket");
@@ -101,7 +101,7 @@ pub(crate) async fn check_listing(client: &S3Client, ledgers: &[Ledger]) {
 
 struct Writer {
     number: usize,
-    ledger: Ledger,
+    model: KeyModel,
     percent: u64,
     rng: Rng,
     client: S3Client,
@@ -110,25 +110,25 @@ struct Writer {
 
 impl Writer {
     /// Writes until the server is gone, and returns the expected state of the keys.
-    async fn run(mut self) -> Ledger {
+    async fn run(mut self) -> KeyModel {
         loop {
             let kind = self.kind();
-            let key = Ledger::key(self.number, kind, self.rng.below(key_count(kind)));
-            if self.ledger.has_unknown_outcome(&key) {
+            let key = KeyModel::key(self.number, kind, self.rng.below(key_count(kind)));
+            if self.model.has_unknown_outcome(&key) {
                 continue;
             }
             let deletes = self.rng.below(8) == 0;
-            let version = (!deletes).then(|| self.ledger.next_version());
+            let version = (!deletes).then(|| self.model.next_version());
             let outcome = match version {
                 Some(version) => kind.put(&self.client, BUCKET, &key, version).await,
                 None => outcome(&self.client.delete(BUCKET, &key).await),
             };
-            self.ledger.record_outcome(&key, kind, version, outcome);
+            self.model.record_outcome(&key, kind, version, outcome);
             if outcome == Outcome::Done {
                 self.done.fetch_add(1, Ordering::Relaxed);
             } else {
                 // The server must have been killed, because a running server must not fail a request.
-                return self.ledger;
+                return self.model;
             }
         }
     }

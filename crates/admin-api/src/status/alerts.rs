@@ -56,10 +56,11 @@ pub struct AlertsView {
     pub heartbeat: Option<ChannelStatus>,
     /// Whether the heartbeat has failed for so long that it is a finding.
     pub is_heartbeat_failing: bool,
-    /// Version of `ledger`.
+    /// Version of `alert_log`.
     pub edition: Edition,
-    /// Newest ledger that the node has seen, as JSON. Only `cairn_status::alerts` reads it.
-    pub ledger: String,
+    /// Newest alert log that the node has seen, as JSON. Only `cairn_status::alerts` reads it.
+    #[serde(rename = "ledger")]
+    pub alert_log: String,
 }
 
 impl AlertsView {
@@ -69,11 +70,11 @@ impl AlertsView {
     }
 }
 
-/// Version of a ledger. The greater one replaces the other.
+/// Version of an alert log. The greater one replaces the other.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Edition {
     /// Time of the last change in milliseconds since 1970, but at least one more than before that change.
     pub revision: u64,
-    /// Node that made the last change. It orders the ledgers of two sides of a split network.
+    /// Node that made the last change. It orders the alert logs of two sides of a split network.
     pub author: String,
 }

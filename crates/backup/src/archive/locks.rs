@@ -1,17 +1,17 @@
 //! Locks a point and its files, if the place has Object Lock and `usage` allows that.
 //!
 //! A new file gets its lock with the request that stores it. The locks of volumes last somewhat longer than the point
-//! needs, and `ledger` remembers until when, so that most backups extend few of them. All times are on the place's
+//! needs, and `volume_locks` remembers until when, so that most backups extend few of them. All times are on the place's
 //! clock, so a wrong clock of the store locks nothing for longer.
 //!
 //! No lock is shorter than the bucket's default. Locks are in compliance mode, unless a default in governance mode
 //! outlasts the retention: a version has only one lock, and no setting requires an irrevocable one of that length.
 
-mod ledger;
 pub(super) mod locker;
 #[cfg(test)]
 mod tests;
 mod usage;
+mod volume_locks;
 
 use std::io;
 use std::sync::Arc;
@@ -26,8 +26,8 @@ use super::Archive;
 use super::point::{Lock, Point, point_name};
 use super::versions::is_rejection;
 use crate::error::Error;
-pub(crate) use ledger::Ledger;
 use locker::Locker;
+pub(crate) use volume_locks::VolumeLocks;
 
 /// Time by which a point may be ahead of the place's clock. A later point is locked as if it were not.
 const LEAD_MAX_MS: u64 = 60 * 60 * 1000;
@@ -89,7 +89,8 @@ impl Archive {
             if self.active_locker().is_some() {
                 let time_ms = point.time_ms.min(locker.now_ms() + LEAD_MAX_MS);
                 let needed_ms = time_ms + locker.locked_retention_ms();
-                let refusal = ledger::extend(versions, locker, &point.sizes, needed_ms).await?;
+                let refusal =
+                    volume_locks::extend(versions, locker, &point.sizes, needed_ms).await?;
                 until_ms = refusal.is_none().then_some(needed_ms);
                 obstacles.extend(refusal);
             }
@@ -100,7 +101,10 @@ impl Archive {
                     counted(attacked, "locked backup")
                 )
             }));
-        } else if obstacles.is_empty() && Ledger::load(self).await?.has_lock_after(locker.now_ms())
+        } else if obstacles.is_empty()
+            && VolumeLocks::load(self)
+                .await?
+                .has_lock_after(locker.now_ms())
         {
             obstacles.push(
                 "the bucket reports no Object Lock, although earlier backups were locked"

@@ -10,7 +10,7 @@ use cairn_meta::{FileVersion, VersionedFile};
 use futures::{FutureExt, TryStreamExt, future};
 
 use super::{KEPT_MIN, VOLUME_FOLDERS, volume_of};
-use crate::archive::Ledger;
+use crate::archive::VolumeLocks;
 use crate::archive::layout::key_of;
 use crate::archive::point::{Point, point_name};
 use crate::archive::versions::{Versions, contents, is_hidden, is_rejection};
@@ -97,12 +97,12 @@ fn last_stored_ms(file: &VersionedFile) -> Option<u64> {
 
 /// Deletes the files of the volumes that are not needed, unless they are known to be locked at `now_ms`.
 async fn delete_volumes(versions: Versions<'_>, needs: &Needs, now_ms: u64) -> Result<(), Error> {
-    let ledger = Ledger::load(versions.archive).await?;
+    let volume_locks = VolumeLocks::load(versions.archive).await?;
     for folder in VOLUME_FOLDERS {
         let path = versions.archive.path(folder);
         let is_due = |file: &VersionedFile| {
             let volume = volume_of(&file.name);
-            future::ready(!needs.contains(volume) && !ledger.is_locked_after(volume, now_ms))
+            future::ready(!needs.contains(volume) && !volume_locks.is_locked_after(volume, now_ms))
         };
         let delete_file = move |file: VersionedFile| {
             let name = format!("{folder}{}", file.name);

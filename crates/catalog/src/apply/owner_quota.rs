@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 
 use cairn_types::account::CanonicalId;
 use cairn_types::id::Epoch;
-use cairn_types::namespace::quota::{AllowanceChange, Ledger, Usage};
+use cairn_types::namespace::quota::{AllowanceChange, QuotaLedger, Usage};
 use cairn_types::namespace::{AccountRefusal, DataReply, Refusal, RootReply};
 use cairn_types::settings::Quota;
 
@@ -20,7 +20,7 @@ use crate::{key, record};
 /// Replaces the ledger with the previous revision.
 pub(super) fn put_ledger<S: Store>(
     context: &mut CommandContext<'_, S>,
-    ledger: &Ledger,
+    ledger: &QuotaLedger,
 ) -> Result<RootReply, Error> {
     let cluster = topology::cluster(context)?;
     let groups = 1..=cluster.info.data_group_count;

@@ -1,7 +1,7 @@
 //! Consistency rules for the quotas of owners.
 
 use cairn_types::id::BucketId;
-use cairn_types::namespace::quota::{Ledger, Share, Usage};
+use cairn_types::namespace::quota::{QuotaLedger, Share, Usage};
 
 use super::Row;
 use crate::record::bucket::RangeRow;
@@ -12,7 +12,7 @@ pub(super) fn check_ledger<S: Store>(
     row: &mut Row<'_, '_, S>,
     owner: &str,
 ) -> Result<(), StoreError> {
-    let ledger: Ledger = row.decode()?;
+    let ledger: QuotaLedger = row.decode()?;
     row.require(ledger.owner.as_str() == owner, "a ledger has another owner");
     Ok(())
 }

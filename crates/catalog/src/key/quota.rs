@@ -1,6 +1,6 @@
 //! Keys of the tables for the quotas of owners.
 
-use cairn_types::namespace::quota::{Ledger, Share};
+use cairn_types::namespace::quota::{QuotaLedger, Share};
 
 use super::RowKey;
 use crate::record::quota::QuotasRow;
@@ -17,6 +17,6 @@ pub(crate) fn quotas() -> RowKey<QuotasRow> {
     RowKey::new(vec![QUOTAS])
 }
 
-pub(crate) fn ledger(owner: &str) -> RowKey<Ledger> {
+pub(crate) fn ledger(owner: &str) -> RowKey<QuotaLedger> {
     RowKey::new([&[LEDGERS], owner.as_bytes()].concat())
 }

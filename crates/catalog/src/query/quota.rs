@@ -3,7 +3,7 @@
 use cairn_types::account::CanonicalId;
 use cairn_types::id::{BucketId, Epoch};
 use cairn_types::namespace::RootView;
-use cairn_types::namespace::quota::{Ledger, OwnerQuotas, Share};
+use cairn_types::namespace::quota::{OwnerQuotas, QuotaLedger, Share};
 use cairn_types::settings::Quota;
 
 use super::directory;
@@ -12,9 +12,9 @@ use crate::record::quota::QuotasRow;
 use crate::store::{Cursor, Store, StoreError};
 use crate::{key, record};
 
-pub(crate) fn ledger<S: Store>(store: &S, owner: &CanonicalId) -> Result<Ledger, StoreError> {
+pub(crate) fn ledger<S: Store>(store: &S, owner: &CanonicalId) -> Result<QuotaLedger, StoreError> {
     let stored = record::get(store, &key::quota::ledger(owner.as_str()))?;
-    Ok(stored.unwrap_or_else(|| Ledger::new(owner.clone())))
+    Ok(stored.unwrap_or_else(|| QuotaLedger::new(owner.clone())))
 }
 
 pub(crate) fn share<S: Store>(store: &S, owner: &CanonicalId) -> Result<Share, StoreError> {
@@ -44,7 +44,7 @@ pub(super) fn all<S: Store>(store: &S, known: Epoch) -> Result<RootView, Error> 
     if epoch == known {
         return Ok(RootView::OwnerQuotas(None));
     }
-    let quotas = record::all::<_, Ledger>(store, &[key::quota::LEDGERS])?
+    let quotas = record::all::<_, QuotaLedger>(store, &[key::quota::LEDGERS])?
         .into_iter()
         .filter(|ledger| ledger.quota != Quota::default())
         .map(|ledger| (ledger.owner, ledger.quota))

@@ -2,7 +2,7 @@
 
 use cairn_schema::{DecodeError, proto};
 use cairn_types::id::Epoch;
-use cairn_types::namespace::quota::{Ledger, Share};
+use cairn_types::namespace::quota::{QuotaLedger, Share};
 
 use super::Record;
 
@@ -30,7 +30,7 @@ impl Record for QuotasRow {
     }
 }
 
-impl Record for Ledger {
+impl Record for QuotaLedger {
     const KIND: &'static str = "Ledger";
     type Message = proto::Ledger;
 

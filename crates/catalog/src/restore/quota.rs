@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use cairn_types::id::{Epoch, GroupId};
-use cairn_types::namespace::quota::{Ledger, Share};
+use cairn_types::namespace::quota::{QuotaLedger, Share};
 
 use super::{all, put, stored_buckets};
 use crate::key::quota::{LEDGERS, SHARES};
@@ -21,7 +21,7 @@ pub(super) fn restore_ledgers<T: Txn>(
     root: &mut T,
     raised: impl Fn(u64) -> u64,
 ) -> Result<(), StoreError> {
-    for mut ledger in record::all::<_, Ledger>(root, &[LEDGERS])? {
+    for mut ledger in record::all::<_, QuotaLedger>(root, &[LEDGERS])? {
         ledger.revision = Epoch::new(raised(ledger.revision.get()));
         ledger.needs_count = ledger.quota.limits_usage();
         put(root, key::quota::ledger(ledger.owner.as_str()), &ledger);

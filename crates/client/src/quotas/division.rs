@@ -1,7 +1,7 @@
 //! Division of an owner's quota among the data groups.
 
 use cairn_types::id::GroupId;
-use cairn_types::namespace::quota::{Ledger, Usage};
+use cairn_types::namespace::quota::{QuotaLedger, Usage};
 
 /// Returns a copy of `ledger` in which the reservation of `group` covers `usage` plus `growth`; `None` if the
 /// unreserved part of the quota is too small.
@@ -9,11 +9,11 @@ use cairn_types::namespace::quota::{Ledger, Usage};
 /// A reservation that has to grow also gets one n-th of the unreserved rest, where n is the number of groups.
 /// The number of changes until the quota is full is thus logarithmic in the number of writes.
 pub(super) fn with_room(
-    ledger: &Ledger,
+    ledger: &QuotaLedger,
     group: GroupId,
     usage: Usage,
     growth: Usage,
-) -> Option<Ledger> {
+) -> Option<QuotaLedger> {
     let mut ledger = ledger.clone();
     let own = ledger.reserved.remove(&group).unwrap_or_default();
     let available = Usage::limit_of(ledger.quota).minus(total(&ledger));
@@ -40,7 +40,7 @@ pub(super) fn with_room(
 
 /// Returns the allowance that a ledger gives to a group. While the owner is above a limit, that is zero, because
 /// the group must not use the room of deleted objects again.
-pub(super) fn allowance(ledger: &Ledger, group: GroupId) -> Usage {
+pub(super) fn allowance(ledger: &QuotaLedger, group: GroupId) -> Usage {
     let own = ledger.reserved.get(&group).copied().unwrap_or_default();
     let total = total(ledger);
     let allow = |limit, own, total| match limit {
@@ -54,6 +54,6 @@ pub(super) fn allowance(ledger: &Ledger, group: GroupId) -> Usage {
     }
 }
 
-fn total(ledger: &Ledger) -> Usage {
+fn total(ledger: &QuotaLedger) -> Usage {
     ledger.reserved.values().copied().sum()
 }

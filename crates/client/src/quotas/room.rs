@@ -5,7 +5,7 @@ use std::time::Duration;
 use cairn_runtime::{Backoff, millis, random};
 use cairn_types::account::CanonicalId;
 use cairn_types::id::GroupId;
-use cairn_types::namespace::quota::{Ledger, Usage};
+use cairn_types::namespace::quota::{QuotaLedger, Usage};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{DataMutation, DataReply, Refusal};
 
@@ -129,7 +129,7 @@ impl Quotas {
         self.grant(&divided, group).await
     }
 
-    async fn grant(&self, stored: &Ledger, group: GroupId) -> Result<Room, MutateError> {
+    async fn grant(&self, stored: &QuotaLedger, group: GroupId) -> Result<Room, MutateError> {
         let allowance = division::allowance(stored, group);
         self.set_allowance(stored, group, allowance, Vec::new())
             .await?;
@@ -140,7 +140,7 @@ impl Quotas {
     ///
     /// The groups are read at different times, so their sum may include both a deleted object and the object
     /// that took its room. A second reading shows how much was freed meanwhile.
-    async fn is_exhausted(&self, ledger: &Ledger, growth: Usage) -> Result<bool, QueryError> {
+    async fn is_exhausted(&self, ledger: &QuotaLedger, growth: Usage) -> Result<bool, QueryError> {
         let first = self.shares(ledger).await?;
         let second = self.shares(ledger).await?;
         let lower_bounds = first.iter().zip(&second).map(|(first, second)| {

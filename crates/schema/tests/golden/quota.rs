@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use cairn_types::id::{Epoch, GroupId};
 use cairn_types::name::BucketName;
-use cairn_types::namespace::quota::{AllowanceChange, Ledger, Usage};
+use cairn_types::namespace::quota::{AllowanceChange, QuotaLedger, Usage};
 use cairn_types::namespace::{DataMutation, Mutation, RootMutation};
 use cairn_types::settings::{InitialSettings, Quota, SettingChange};
 
@@ -22,7 +22,7 @@ pub(super) fn fixtures() -> [(&'static str, Mutation); 4] {
         bytes: 600,
         objects: 5,
     };
-    let ledger = Ledger {
+    let ledger = QuotaLedger {
         owner: account(),
         revision: epoch,
         quota,

@@ -6,7 +6,7 @@ use cairn_alerts::{Change, Severity};
 use cairn_runtime::millis;
 use cairn_runtime::polling::scaled;
 
-use super::ledger::{Entry, Ledger};
+use super::alert_log::{AlertLog, Entry};
 use super::observation::{Class, Key, Observation};
 use super::watch::{Ripeness, Watch};
 
@@ -30,24 +30,24 @@ const OPEN_MAX: usize = 80;
 /// Number of entries beyond which the oldest ended ones are dropped.
 const ENTRIES_MAX: usize = 112;
 
-/// Enters the last check of `watch` into the ledger, as the node `author`. Without a change that counts, the edition
+/// Enters the last check of `watch` into the alert log, as the node `author`. Without a change that counts, the edition
 /// stays the same.
-pub(super) fn decide(ledger: &mut Ledger, watch: &Watch, author: &str, now_ms: u64) {
-    for entry in ledger.entries.iter_mut().filter(|entry| entry.is_open()) {
+pub(super) fn decide(alert_log: &mut AlertLog, watch: &Watch, author: &str, now_ms: u64) {
+    for entry in alert_log.entries.iter_mut().filter(|entry| entry.is_open()) {
         if let Some(observation) = watch.present.get(&entry.key) {
             let since = entry.alert.since;
             entry.alert.clone_from(&observation.alert);
             entry.alert.since = since;
         }
     }
-    ledger.edit(author, now_ms, |ledger| {
+    alert_log.edit(author, now_ms, |alert_log| {
         // Nothing proves that these have ended, so no message claims it.
-        ledger
+        alert_log
             .entries
             .retain(|entry| !watch.is_abandoned(&entry.key));
         let mut decision = Decision {
-            message: ledger.released + 1,
-            ledger,
+            message: alert_log.released + 1,
+            alert_log,
             watch,
             now_ms,
         };
@@ -60,9 +60,9 @@ pub(super) fn decide(ledger: &mut Ledger, watch: &Watch, author: &str, now_ms: u
     });
 }
 
-/// Changes of the ledger after one check.
+/// Changes of the alert log after one check.
 struct Decision<'a> {
-    ledger: &'a mut Ledger,
+    alert_log: &'a mut AlertLog,
     watch: &'a Watch,
     /// Number of the message that will carry the changes.
     message: u64,
@@ -84,7 +84,7 @@ impl<'a> Decision<'a> {
             watch.ending(entry)
         };
         let is_told = self
-            .ledger
+            .alert_log
             .open()
             .any(|entry| !entry.is_folded && ripeness(entry) == Ripeness::Ripe);
         let needed = if is_told {
@@ -92,17 +92,22 @@ impl<'a> Decision<'a> {
         } else {
             Ripeness::Ripe
         };
-        let entries = &mut self.ledger.entries;
+        let entries = &mut self.alert_log.entries;
         entries.retain(|entry| !(entry.is_folded && ripeness(entry) >= needed));
         for entry in entries.iter_mut().filter(|entry| entry.is_open()) {
             if ripeness(entry) >= needed {
                 entry.set_change(Change::Ended, self.message, self.now_ms);
             }
         }
-        self.ledger.is_due |= is_told;
+        self.alert_log.is_due |= is_told;
         // Problems that outlast their cause get a message when they end.
-        if is_told && !self.ledger.open().any(|entry| entry.class.has_effects()) {
-            for entry in self.ledger.entries.iter_mut().filter(|one| one.is_open()) {
+        if is_told && !self.alert_log.open().any(|entry| entry.class.has_effects()) {
+            for entry in self
+                .alert_log
+                .entries
+                .iter_mut()
+                .filter(|one| one.is_open())
+            {
                 entry.is_folded &= !entry.is_problem();
             }
         }
@@ -114,7 +119,7 @@ impl<'a> Decision<'a> {
         let is_present = watch.present.values().any(|observation| {
             observation.class == Class::Effect && observation.alert.severity == Severity::Problem
         });
-        let is_open = self.ledger.open().any(|entry| {
+        let is_open = self.alert_log.open().any(|entry| {
             entry.class == Class::Effect
                 && entry.is_problem()
                 && watch.ending(entry) == Ripeness::Early
@@ -156,13 +161,13 @@ impl<'a> Decision<'a> {
         joining.sort_by_key(|(_, observation)| observation.class);
         for (key, observation) in joining {
             if self.has_room(key, observation.class) {
-                let has_cause = self.ledger.open().any(|entry| entry.class.has_effects());
+                let has_cause = self.alert_log.open().any(|entry| entry.class.has_effects());
                 self.add(
                     key,
                     observation,
                     has_cause && observation.class == Class::Effect,
                 );
-                self.ledger.is_due = true;
+                self.alert_log.is_due = true;
             }
         }
     }
@@ -187,10 +192,15 @@ impl<'a> Decision<'a> {
         let message = self.message;
         let is_new_loss =
             |entry: &Entry| entry.class.measures_redundancy() && entry.begun_in == message;
-        let has_new_loss = self.ledger.open().any(is_new_loss);
+        let has_new_loss = self.alert_log.open().any(is_new_loss);
         let mut is_loss_told = has_new_loss;
         let mut is_due = false;
-        for entry in self.ledger.entries.iter_mut().filter(|one| one.is_open()) {
+        for entry in self
+            .alert_log
+            .entries
+            .iter_mut()
+            .filter(|one| one.is_open())
+        {
             let is_loss = entry.class.measures_redundancy();
             if is_loss && has_new_loss {
                 let present = self.watch.present.get(&entry.key);
@@ -207,7 +217,7 @@ impl<'a> Decision<'a> {
                 }
             }
         }
-        self.ledger.is_due |= is_due;
+        self.alert_log.is_due |= is_due;
     }
 
     /// Repeats all present problems if no message has named one of them for a day.
@@ -220,65 +230,68 @@ impl<'a> Decision<'a> {
         let is_old =
             |entry: &Entry| self.now_ms.abs_diff(entry.changed_ms) >= millis(REMINDER_INTERVAL);
         if !self
-            .ledger
+            .alert_log
             .entries
             .iter()
             .any(|entry| lasts(entry) && is_old(entry))
         {
             return;
         }
-        for entry in &mut self.ledger.entries {
+        for entry in &mut self.alert_log.entries {
             if lasts(entry) && entry.changed_in != self.message {
                 entry.set_change(Change::Reminder, self.message, self.now_ms);
-                self.ledger.is_due = true;
+                self.alert_log.is_due = true;
             }
         }
     }
 
     /// Releases the message unless the cap delays it, and drops the ended alerts that nothing needs any more.
     fn release(&mut self) {
-        let ledger = &mut *self.ledger;
+        let alert_log = &mut *self.alert_log;
         let now_ms = self.now_ms;
         let is_within =
             |time_ms: &u64, span: Duration| now_ms.abs_diff(*time_ms) < millis(scaled(span));
-        let times = &ledger.released_ms;
+        let times = &alert_log.released_ms;
         let is_capped = times.len() >= BURST_LEN
             && times.iter().all(|time| is_within(time, BURST_INTERVAL))
             && times
                 .last()
                 .is_some_and(|time| is_within(time, CAPPED_INTERVAL));
-        if ledger.is_due && !is_capped {
-            ledger.is_due = false;
-            ledger.released = self.message;
-            ledger.released_ms.push(now_ms);
-            if ledger.released_ms.len() > BURST_LEN {
-                ledger.released_ms.remove(0);
+        if alert_log.is_due && !is_capped {
+            alert_log.is_due = false;
+            alert_log.released = self.message;
+            alert_log.released_ms.push(now_ms);
+            if alert_log.released_ms.len() > BURST_LEN {
+                alert_log.released_ms.remove(0);
             }
-            let received = ledger.channels.values().map(|progress| progress.received);
+            let received = alert_log
+                .channels
+                .values()
+                .map(|progress| progress.received);
             let received = received.min().unwrap_or(self.message);
-            ledger.entries.retain(|entry| {
+            alert_log.entries.retain(|entry| {
                 entry.is_open()
                     || entry.changed_in > received
                     || is_within(&entry.changed_ms, RELAPSE_GRACE)
             });
         }
-        while ledger.entries.len() > ENTRIES_MAX
-            && let Some(oldest) = ledger.entries.iter().position(|entry| !entry.is_open())
+        while alert_log.entries.len() > ENTRIES_MAX
+            && let Some(oldest) = alert_log.entries.iter().position(|entry| !entry.is_open())
         {
-            ledger.entries.remove(oldest);
+            alert_log.entries.remove(oldest);
         }
     }
 
     /// Returns the present findings that have no alert, and for which there is room.
     fn waiting(&self) -> Vec<(&'a Key, &'a Observation)> {
         let covered: Vec<Key> = self
-            .ledger
+            .alert_log
             .open()
             .filter_map(|one| one.key.milder())
             .collect();
         let present = self.watch.present.iter();
         let waiting = present.filter(|(key, observation)| {
-            !self.ledger.is_open(key)
+            !self.alert_log.is_open(key)
                 && !covered.contains(key)
                 && self.has_room(key, observation.class)
         });
@@ -287,16 +300,16 @@ impl<'a> Decision<'a> {
 
     /// Returns whether an open alert explains effects, or is one.
     fn has_incident(&self) -> bool {
-        let mut open = self.ledger.open();
+        let mut open = self.alert_log.open();
         open.any(|entry| {
             entry.class.has_effects() || (entry.class == Class::Effect && entry.is_problem())
         })
     }
 
     fn has_room(&self, key: &Key, class: Class) -> bool {
-        let of_kind = self.ledger.open().filter(|one| one.key.kind == key.kind);
+        let of_kind = self.alert_log.open().filter(|one| one.key.kind == key.kind);
         of_kind.count() < OPEN_PER_KIND_MAX
-            && (class == Class::Outage || self.ledger.open().count() < OPEN_MAX)
+            && (class == Class::Outage || self.alert_log.open().count() < OPEN_MAX)
     }
 
     /// Opens an alert, in place of the warning that has preceded it and of its own earlier entry.
@@ -320,16 +333,16 @@ impl<'a> Decision<'a> {
         {
             entry.relapses = earlier.relapses.saturating_add(1);
         }
-        let milder = key.milder().filter(|milder| self.ledger.is_open(milder));
+        let milder = key.milder().filter(|milder| self.alert_log.is_open(milder));
         if let Some(warning) = milder.and_then(|milder| self.take(&milder)) {
             entry.change = Change::Worse;
             entry.begun_in = warning.begun_in;
         }
-        self.ledger.entries.push(entry);
+        self.alert_log.entries.push(entry);
     }
 
     fn take(&mut self, key: &Key) -> Option<Entry> {
-        let entries = &mut self.ledger.entries;
+        let entries = &mut self.alert_log.entries;
         let index = entries.iter().position(|entry| entry.key == *key)?;
         Some(entries.remove(index))
     }

@@ -13,14 +13,14 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 
+use super::alert_log::AlertLog;
 use super::decision::decide;
 use super::heartbeat::Pulse;
-use super::ledger::Ledger;
 use super::observation::observe;
-use super::store::LedgerStore;
+use super::store::AlertLogStore;
 use super::visibility::is_hidden;
 use super::watch::Watch;
-use super::{Alerter, TestResult, newest_ledger};
+use super::{Alerter, TestResult, newest_alert_log};
 use crate::inspect::alerts::choose_sender;
 
 /// Time for which a process must be the chosen sender before it sends. An election is over by then, and the previous
@@ -38,8 +38,8 @@ pub(super) struct Sender {
     alerter: Arc<Alerter>,
     /// Name of this process.
     name: String,
-    ledger: Ledger,
-    store: LedgerStore,
+    alert_log: AlertLog,
+    store: AlertLogStore,
     watch: Watch,
     /// Time since which every check has chosen this process as the sender.
     chosen_since: Option<Duration>,
@@ -48,7 +48,7 @@ pub(super) struct Sender {
     is_root_led: bool,
     /// Last attempt of each channel, by its name.
     attempts: BTreeMap<String, Attempt>,
-    /// Time in milliseconds since 1970 and error of each channel's test, until the ledger has them.
+    /// Time in milliseconds since 1970 and error of each channel's test, until the alert log has them.
     tests: BTreeMap<String, (u64, Option<String>)>,
 }
 
@@ -65,12 +65,12 @@ impl Sender {
     pub(super) fn new(alerter: Arc<Alerter>, directory: Option<&Path>) -> Self {
         let inspector = &alerter.monitor.inspector;
         let cluster = inspector.topology.current().topology().cluster;
-        let store = LedgerStore::new(inspector.meta.clone(), cluster, directory);
+        let store = AlertLogStore::new(inspector.meta.clone(), cluster, directory);
         let name = inspector.keys.process.clone();
         Self {
             alerter,
             name,
-            ledger: Ledger::default(),
+            alert_log: AlertLog::default(),
             store,
             watch: Watch::default(),
             chosen_since: None,
@@ -87,7 +87,7 @@ impl Sender {
         let mut checks = alerter.monitor.periodic_checks();
         let following = async {
             if let Some(filed) = self.store.read_file().await {
-                self.ledger.adopt(filed);
+                self.alert_log.adopt(filed);
             }
             loop {
                 tokio::select! {
@@ -108,10 +108,10 @@ impl Sender {
         futures::join!(following, join_all(alerter.pulse.iter().map(Pulse::run)));
     }
 
-    /// Shows the channels and the ledger in the status of this node.
+    /// Shows the channels and the alert log in the status of this node.
     pub(super) fn publish(&self) {
         let describe = |channel: &Channel| {
-            let progress = self.ledger.channels.get(channel.name());
+            let progress = self.alert_log.channels.get(channel.name());
             let mut progress = progress.cloned().unwrap_or_default();
             if let Some((time_ms, error)) = self.tests.get(channel.name()) {
                 progress.set_tested(*time_ms, error.clone());
@@ -128,16 +128,16 @@ impl Sender {
             channels: self.alerter.channels.list.iter().map(describe).collect(),
             heartbeat: pulse.map(Pulse::status),
             is_heartbeat_failing: pulse.is_some_and(Pulse::is_failing),
-            edition: self.ledger.edition.clone(),
-            ledger: self.ledger.to_json(),
+            edition: self.alert_log.edition.clone(),
+            alert_log: self.alert_log.to_json(),
         });
     }
 
     async fn follow(&mut self, status: &ClusterStatus) {
         let alerter = Arc::clone(&self.alerter);
         let clock = &alerter.clock;
-        if let Some(newest) = status.alerts.as_ref().and_then(newest_ledger) {
-            self.ledger.adopt(newest);
+        if let Some(newest) = status.alerts.as_ref().and_then(newest_alert_log) {
+            self.alert_log.adopt(newest);
         }
         self.is_root_led = status
             .groups
@@ -150,7 +150,7 @@ impl Sender {
             && self.is_root_led
             && let Some(recorded) = self.store.read_record().await
         {
-            self.ledger.adopt(recorded);
+            self.alert_log.adopt(recorded);
         }
         let is_wanted = |alert: &Alert| {
             alert.severity >= alerter.channels.lowest
@@ -160,16 +160,16 @@ impl Sender {
         present.retain(|_, observation| is_wanted(&observation.alert));
         let hides = |key: &_| is_hidden(status, key);
         self.watch
-            .record(clock.monotonic(), present, hides, &self.ledger);
+            .record(clock.monotonic(), present, hides, &self.alert_log);
         if !self.is_sending {
             return;
         }
         let names: Vec<&str> = alerter.channels.list.iter().map(Channel::name).collect();
         let now_ms = clock.now().as_millis();
-        self.ledger.edit(&self.name, now_ms, |ledger| {
-            ledger.set_channels(&names);
-            ledger.entries.retain(|entry| is_wanted(&entry.alert));
-            for (name, progress) in &mut ledger.channels {
+        self.alert_log.edit(&self.name, now_ms, |alert_log| {
+            alert_log.set_channels(&names);
+            alert_log.entries.retain(|entry| is_wanted(&entry.alert));
+            for (name, progress) in &mut alert_log.channels {
                 if let Some((time_ms, error)) = self.tests.remove(name) {
                     progress.set_tested(time_ms, error);
                     // A channel that works again gets what it has missed at once.
@@ -177,15 +177,15 @@ impl Sender {
                 }
             }
         });
-        decide(&mut self.ledger, &self.watch, &self.name, now_ms);
+        decide(&mut self.alert_log, &self.watch, &self.name, now_ms);
         self.deliver().await;
-        self.store.save(&self.ledger, self.is_root_led).await;
+        self.store.save(&self.alert_log, self.is_root_led).await;
         let Some(pulse) = &alerter.pulse else {
             return;
         };
         if alerter.is_quiet() {
             pulse.reset();
-        } else if !self.ledger.has_unheard_problem() {
+        } else if !self.alert_log.has_unheard_problem() {
             // If no channel has reported a problem, the service that expects the heartbeat does.
             pulse.request();
         }
@@ -232,7 +232,7 @@ impl Sender {
         while let Some((channel, notice, sent)) = sending.next().await {
             self.enter_attempt(channel, &notice, sent);
             self.publish();
-            self.store.save(&self.ledger, self.is_root_led).await;
+            self.store.save(&self.alert_log, self.is_root_led).await;
         }
     }
 
@@ -243,19 +243,19 @@ impl Sender {
         let has_waited = |pause: Duration| {
             last.is_none_or(|last| clock.monotonic() >= last.ended + scaled(pause.max(last.pause)))
         };
-        let changes = self.ledger.changes_for(channel.name());
+        let changes = self.alert_log.changes_for(channel.name());
         let is_due = if changes.is_empty() {
-            self.ledger.open().next().is_some()
+            self.alert_log.open().next().is_some()
                 && channel.refresh_interval().is_some_and(has_waited)
         } else {
-            last.is_some_and(|last| last.message != self.ledger.released)
+            last.is_some_and(|last| last.message != self.alert_log.released)
                 || has_waited(Duration::ZERO)
         };
         is_due.then(|| Notice {
             store: self.alerter.channels.store.clone(),
             time: clock.now(),
             changes,
-            active: self.ledger.active(),
+            active: self.alert_log.active(),
             is_test: false,
         })
     }
@@ -272,7 +272,7 @@ impl Sender {
         };
         let attempt = Attempt {
             ended: clock.monotonic(),
-            message: self.ledger.released,
+            message: self.alert_log.released,
             pause,
         };
         self.attempts.insert(channel.to_owned(), attempt);
@@ -283,11 +283,11 @@ impl Sender {
             tracing::info!(channel, subject = notice.subject(), "sent an alert");
         }
         let now_ms = clock.now().as_millis();
-        self.ledger.edit(&self.name, now_ms, |ledger| {
+        self.alert_log.edit(&self.name, now_ms, |alert_log| {
             if is_received && has_news {
-                ledger.set_received(channel, now_ms, error);
+                alert_log.set_received(channel, now_ms, error);
             } else {
-                ledger.set_error(channel, error);
+                alert_log.set_error(channel, error);
             }
         });
     }

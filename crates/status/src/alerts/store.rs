@@ -1,4 +1,4 @@
-//! Keeps the ledger across restarts: in a work record of the root group, or in a file while that cannot be written.
+//! Keeps the alert log across restarts: in a work record of the root group, or in a file while that cannot be written.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,15 +10,15 @@ use cairn_runtime::{atomic_file, threads};
 use cairn_types::id::ClusterId;
 use tokio::time::timeout;
 
-use super::ledger::Ledger;
+use super::alert_log::AlertLog;
 
 const RECORD: &str = "alerts";
 
 /// Timeout for one access to the record or the file. Messages are sent even if both fail.
 const ACCESS_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Stored copies of the ledger.
-pub(super) struct LedgerStore {
+/// Stored copies of the alert log.
+pub(super) struct AlertLogStore {
     meta: MetaClient,
     file: Option<PathBuf>,
     /// Edition in the record; `None` until that was read, which must precede any write.
@@ -27,7 +27,7 @@ pub(super) struct LedgerStore {
     filed: Option<Edition>,
 }
 
-impl LedgerStore {
+impl AlertLogStore {
     pub(super) fn new(meta: MetaClient, cluster: ClusterId, directory: Option<&Path>) -> Self {
         Self {
             meta,
@@ -37,25 +37,25 @@ impl LedgerStore {
         }
     }
 
-    /// Returns the ledger that an earlier run has left in the file.
-    pub(super) async fn read_file(&mut self) -> Option<Ledger> {
+    /// Returns the alert log that an earlier run has left in the file.
+    pub(super) async fn read_file(&mut self) -> Option<AlertLog> {
         let json = self.on_file(|path| fs::read(path)).await.ok()?;
-        let ledger = Ledger::from_json(&json)?;
-        self.filed = Some(ledger.edition.clone());
-        Some(ledger)
+        let alert_log = AlertLog::from_json(&json)?;
+        self.filed = Some(alert_log.edition.clone());
+        Some(alert_log)
     }
 
-    /// Returns the recorded ledger, once after each `forget`. A record that cannot be parsed counts as empty.
-    pub(super) async fn read_record(&mut self) -> Option<Ledger> {
+    /// Returns the recorded alert log, once after each `forget`. A record that cannot be parsed counts as empty.
+    pub(super) async fn read_record(&mut self) -> Option<AlertLog> {
         if self.recorded.is_some() {
             return None;
         }
-        let ledger = timeout(ACCESS_TIMEOUT, load(&self.meta))
+        let alert_log = timeout(ACCESS_TIMEOUT, load(&self.meta))
             .await
             .ok()?
             .ok()??;
-        self.recorded = Some(ledger.edition.clone());
-        Some(ledger)
+        self.recorded = Some(alert_log.edition.clone());
+        Some(alert_log)
     }
 
     /// Makes the next `read_record` read, because another node may write the record until then.
@@ -63,12 +63,12 @@ impl LedgerStore {
         self.recorded = None;
     }
 
-    /// Stores the ledger unless it is stored already. `is_root_led` is whether the record can be expected to work.
-    pub(super) async fn save(&mut self, ledger: &Ledger, is_root_led: bool) {
-        let edition = Some(&ledger.edition);
+    /// Stores the alert log unless it is stored already. `is_root_led` is whether the record can be expected to work.
+    pub(super) async fn save(&mut self, alert_log: &AlertLog, is_root_led: bool) {
+        let edition = Some(&alert_log.edition);
         if is_root_led && self.recorded.is_some() && self.recorded.as_ref() != edition {
             let records = WorkRecords::new(self.meta.clone());
-            let writing = records.put(RECORD, ledger.to_json().into());
+            let writing = records.put(RECORD, alert_log.to_json().into());
             if matches!(timeout(ACCESS_TIMEOUT, writing).await, Ok(Ok(()))) {
                 self.recorded = edition.cloned();
             }
@@ -80,7 +80,7 @@ impl LedgerStore {
             }
         } else if self.filed.as_ref() != edition {
             self.filed = edition.cloned();
-            let json = ledger.to_json();
+            let json = alert_log.to_json();
             let writing = self.on_file(|path| atomic_file::write(path, 0o600, json));
             if let Err(error) = writing.await {
                 tracing::info!(%error, "kept the state of the alerts only in memory");
@@ -100,11 +100,11 @@ impl LedgerStore {
 }
 
 /// Reads the record; `None` if the active format has no work records.
-async fn load(meta: &MetaClient) -> Result<Option<Ledger>, QueryError> {
+async fn load(meta: &MetaClient) -> Result<Option<AlertLog>, QueryError> {
     if !meta.has_maintenance().await? {
         return Ok(None);
     }
     let record = WorkRecords::new(meta.clone()).get(RECORD).await?;
-    let ledger = record.and_then(|record| Ledger::from_json(&record));
-    Ok(Some(ledger.unwrap_or_default()))
+    let alert_log = record.and_then(|record| AlertLog::from_json(&record));
+    Ok(Some(alert_log.unwrap_or_default()))
 }

@@ -8,8 +8,8 @@ use cairn_alerts::{Alert, Change, Severity};
 use cairn_types::namespace::WorkRecord;
 use cairn_types::time::Timestamp;
 
+use super::alert_log::AlertLog;
 use super::decision::decide;
-use super::ledger::Ledger;
 use super::observation::{Class, Key, Observation, Owner};
 use super::watch::Watch;
 
@@ -23,7 +23,7 @@ const BLIND: &str = "blind";
 /// Word for a check after which the channel fails.
 const OFFLINE: &str = "offline";
 
-/// Word for a check by a new process, which has only the stored ledger.
+/// Word for a check by a new process, which has only the stored alert log.
 const RESTARTED: &str = "restarted";
 
 /// Seconds for which the checks have some words, such as `disk1 short`. A word `NAME:STEP` gives a finding a step.
@@ -72,7 +72,7 @@ fn finding(word: &str) -> (Key, Observation) {
 /// Sender with one channel.
 #[derive(Default)]
 struct Rig {
-    ledger: Ledger,
+    alert_log: AlertLog,
     watch: Watch,
     seconds: u64,
     /// Received messages with their times in seconds.
@@ -83,9 +83,9 @@ impl Rig {
     /// Returns a sender that has seen a healthy store for two minutes, which do not count in the times of messages.
     fn running() -> Self {
         let mut rig = Self::default();
-        rig.ledger.set_channels(&[CHANNEL]);
+        rig.alert_log.set_channels(&[CHANNEL]);
         rig.watch
-            .record(Duration::ZERO, BTreeMap::new(), |_| false, &rig.ledger);
+            .record(Duration::ZERO, BTreeMap::new(), |_| false, &rig.alert_log);
         rig
     }
 
@@ -93,7 +93,7 @@ impl Rig {
         let words: Vec<&str> = words.split_whitespace().collect();
         if words.contains(&RESTARTED) {
             self.watch = Watch::default();
-            self.ledger = Ledger::from_json(self.ledger.to_json().as_bytes()).unwrap();
+            self.alert_log = AlertLog::from_json(self.alert_log.to_json().as_bytes()).unwrap();
         }
         let names = words
             .iter()
@@ -102,11 +102,11 @@ impl Rig {
         let now = Duration::from_secs(120 + self.seconds);
         let now_ms = self.seconds * 1000;
         self.watch
-            .record(now, present, |_| words.contains(&BLIND), &self.ledger);
-        decide(&mut self.ledger, &self.watch, "meta-1", now_ms);
-        let changes = self.ledger.changes_for(CHANNEL);
+            .record(now, present, |_| words.contains(&BLIND), &self.alert_log);
+        decide(&mut self.alert_log, &self.watch, "meta-1", now_ms);
+        let changes = self.alert_log.changes_for(CHANNEL);
         if !changes.is_empty() && !words.contains(&OFFLINE) {
-            self.ledger.set_received(CHANNEL, now_ms, None);
+            self.alert_log.set_received(CHANNEL, now_ms, None);
             self.messages.push((self.seconds, changes));
         }
         self.seconds += CHECK_SECONDS;
@@ -293,9 +293,9 @@ fn failed_channel_gets_one_message_with_all_that_it_has_missed() {
 fn problem_is_unheard_until_a_channel_has_received_it() {
     let mut rig = Rig::running();
     rig.follow(&[(100, "disk1 offline")]);
-    assert!(rig.ledger.has_unheard_problem());
+    assert!(rig.alert_log.has_unheard_problem());
     rig.check("disk1");
-    assert!(!rig.ledger.has_unheard_problem());
+    assert!(!rig.alert_log.has_unheard_problem());
 }
 
 #[test]
@@ -303,14 +303,14 @@ fn unchanged_store_causes_no_write() {
     for words in ["", "disk1:1 short1 filling:2"] {
         let mut rig = Rig::running();
         rig.follow(&[(600, words)]);
-        let edition = rig.ledger.edition.clone();
+        let edition = rig.alert_log.edition.clone();
         rig.follow(&[(2 * HOUR, words)]);
-        assert_eq!(rig.ledger.edition, edition);
+        assert_eq!(rig.alert_log.edition, edition);
     }
 }
 
 #[test]
-fn full_ledger_fits_into_a_record_and_has_room_for_an_outage() {
+fn full_alert_log_fits_into_a_record_and_has_room_for_an_outage() {
     let mut rig = Rig::running();
     for round in 0..3 {
         let numbers = 40 * round..40 * (round + 1);
@@ -321,31 +321,34 @@ fn full_ledger_fits_into_a_record_and_has_room_for_an_outage() {
         rig.follow(&[(400, &format!("{words} offline"))]);
     }
     rig.follow(&[(100, "outage blind offline")]);
-    assert!(rig.ledger.is_open(&finding("outage").0));
-    let stored = |ledger: &Ledger| {
-        let json = ledger.to_json();
+    assert!(rig.alert_log.is_open(&finding("outage").0));
+    let stored = |alert_log: &AlertLog| {
+        let json = alert_log.to_json();
         assert!(json.len() <= WorkRecord::MAX_VALUE_LEN, "{}", json.len());
-        Ledger::from_json(json.as_bytes()).unwrap()
+        AlertLog::from_json(json.as_bytes()).unwrap()
     };
     let long = "\"".repeat(4096);
-    for entry in &mut rig.ledger.entries {
+    for entry in &mut rig.alert_log.entries {
         entry.alert.cure.clone_from(&long);
         entry.alert.command = Some(long.clone());
     }
-    assert_eq!(stored(&rig.ledger).entries.len(), rig.ledger.entries.len());
-    for entry in &mut rig.ledger.entries {
+    assert_eq!(
+        stored(&rig.alert_log).entries.len(),
+        rig.alert_log.entries.len()
+    );
+    for entry in &mut rig.alert_log.entries {
         entry.alert.key.clone_from(&long);
     }
-    assert!(stored(&rig.ledger).is_open(&finding("outage").0));
+    assert!(stored(&rig.alert_log).is_open(&finding("outage").0));
 }
 
 #[test]
 fn alert_about_a_gateway_that_stays_away_is_dropped_without_a_message() {
     let mut rig = Rig::running();
     rig.follow(&[(100, "gateway1"), (HOUR - 100, BLIND)]);
-    assert_eq!(rig.ledger.open().count(), 1);
+    assert_eq!(rig.alert_log.open().count(), 1);
     rig.follow(&[(200, BLIND), (HOUR, "")]);
-    assert_eq!(rig.ledger.open().count(), 0);
+    assert_eq!(rig.alert_log.open().count(), 0);
     assert_eq!(rig.messages.len(), 1, "{:?}", rig.messages);
 }
 
@@ -383,16 +386,19 @@ fn random_course(seed: u64) -> (Rig, BTreeSet<&'static str>) {
                 *time = rig.seconds;
             }
         }
-        let open_before = rig.ledger.open().count();
+        let open_before = rig.alert_log.open().count();
         rig.check(&words.join(" "));
         let is_blind = words.contains(&BLIND);
         assert!(
-            !is_blind || rig.ledger.open().count() >= open_before,
+            !is_blind || rig.alert_log.open().count() >= open_before,
             "seed {seed}"
         );
         for (word, time) in &since {
             if *word != BLIND && !word.starts_with("short") && rig.seconds > time + 300 {
-                assert!(rig.ledger.is_open(&finding(word).0), "seed {seed}: {word}");
+                assert!(
+                    rig.alert_log.is_open(&finding(word).0),
+                    "seed {seed}: {word}"
+                );
                 lasting.insert(*word);
             }
         }
@@ -418,7 +424,7 @@ fn random_courses_are_announced_and_ended_within_the_cap() {
             causes.all(|(_, change)| *change == Change::Ended),
             "seed {seed}: {last:?}"
         );
-        assert_eq!(rig.ledger.open().count(), 0, "seed {seed}");
+        assert_eq!(rig.alert_log.open().count(), 0, "seed {seed}");
         for window in rig.messages.windows(13) {
             assert!(window[12].0 - window[0].0 >= HOUR, "seed {seed}");
         }
@@ -427,12 +433,12 @@ fn random_courses_are_announced_and_ended_within_the_cap() {
 
 #[test]
 fn later_change_of_a_survivor_outranks_the_editions_that_it_has_missed() {
-    let mut lost = Ledger::default();
+    let mut lost = AlertLog::default();
     for now_ms in 1_000..1_003 {
-        lost.edit("meta-3", now_ms, |ledger| ledger.released += 1);
+        lost.edit("meta-3", now_ms, |alert_log| alert_log.released += 1);
     }
-    let mut survivor = Ledger::default();
-    survivor.edit("meta-2", 60_000, |ledger| ledger.is_due = true);
+    let mut survivor = AlertLog::default();
+    survivor.edit("meta-2", 60_000, |alert_log| alert_log.is_due = true);
 
     survivor.adopt(lost.clone());
     lost.adopt(survivor.clone());

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cairn_runtime::polling::scaled;
 
-use super::ledger::{Entry, Ledger};
+use super::alert_log::{AlertLog, Entry};
 use super::observation::{Class, Key, Observation, Observations, Owner};
 
 /// Time after which the loss or the return of a disk counts, and a worse degree of any finding.
@@ -89,7 +89,7 @@ impl Watch {
         now: Duration,
         present: Observations,
         is_hidden: impl Fn(&Key) -> bool,
-        ledger: &Ledger,
+        alert_log: &AlertLog,
     ) {
         self.started.get_or_insert(now);
         self.now = now;
@@ -112,11 +112,11 @@ impl Watch {
                 sighting.step = observation.step;
                 sighting.step_since = now;
             }
-            if observation.class == Class::Node && !ledger.is_open(key) {
+            if observation.class == Class::Node && !alert_log.is_open(key) {
                 self.last_restart = Some(now);
             }
         }
-        let open = ledger.open().map(|entry| &entry.key);
+        let open = alert_log.open().map(|entry| &entry.key);
         let absent = open.filter(|key| !present.contains_key(*key));
         let (mut unseen, gone): (Vec<&Key>, Vec<&Key>) = absent.partition(|key| is_hidden(key));
         unseen.retain(|key| key.owner == Owner::Gateway);

@@ -52,7 +52,7 @@ impl Digests {
             if let Some(group) = groups.get_mut(&blob.placement_group())
                 && group.end.is_none_or(|end| id < end)
             {
-                // The ledger has just read the row, so it is cached.
+                // The registry has just read the row, so it is cached.
                 let old = stored_term(id, db.get_pinned(key::shard(blob, shard))?.as_deref())?;
                 group.add(id, new.wrapping_sub(old));
             }

@@ -117,12 +117,12 @@ pub(super) fn collect(core: &Core) -> Result<Round, OutOfService> {
         return Ok(Round::default());
     }
     let round = queue.free_next(core)?;
-    let empty = core.ledger.empty_segments();
+    let empty = core.registry.empty_segments();
     if !empty.is_empty() {
         // Sync the index before deleting the segments. Otherwise a crash could restore an older index in
         // which removed shards are still live, although their cells and tombstones were deleted with the
         // segments.
-        let synced = core.ledger.index().sync();
+        let synced = core.registry.index().sync();
         synced.map_err(|error| core.handle_index_error(&error))?;
     }
     for segment in &empty {
@@ -131,7 +131,7 @@ pub(super) fn collect(core: &Core) -> Result<Round, OutOfService> {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             removed => removed.map_err(|error| core.handle_io_error("delete segment", &error))?,
         }
-        core.ledger
+        core.registry
             .forget_segment(*segment)
             .map_err(|error| core.handle_index_error(&error))?;
     }
@@ -179,14 +179,14 @@ pub(super) fn free_rows(
     let (rows, cells): (Vec<_>, Vec<_>) = rows
         .into_iter()
         .zip(cells)
-        .filter(|(row, _)| !core.ledger.is_pinned(row.blob, now))
+        .filter(|(row, _)| !core.registry.is_pinned(row.blob, now))
         .unzip();
     let runs = merge_adjacent(core, &headers, cells.concat())?;
     if runs.is_empty() {
         return Ok(rows);
     }
-    let index = core.ledger.index();
-    let synced = if core.ledger.is_stalled() {
+    let index = core.registry.index();
+    let synced = if core.registry.is_stalled() {
         index.sync_log_files()
     } else {
         let synced = index.sync();
@@ -211,7 +211,7 @@ fn forget(core: &Core, rows: &[GarbageRow]) -> Result<usize, OutOfService> {
     if rows.is_empty() {
         return Ok(0);
     }
-    core.ledger
+    core.registry
         .forget(rows)
         .map_err(|error| core.handle_index_error(&error))?;
     let sequences = rows.iter().map(|row| row.sequence).collect();
@@ -248,12 +248,12 @@ fn unused_rows(
     let now = core.monotonic();
     loop {
         let mut rows = core
-            .ledger
+            .registry
             .garbage(times, limit)
             .map_err(|error| core.handle_index_error(&error))?;
         let is_last = rows.len() < limit;
-        rows.retain(|row| !core.ledger.is_pinned(row.blob, now));
-        let settled = core.ledger.retain_settled(&mut rows);
+        rows.retain(|row| !core.registry.is_pinned(row.blob, now));
+        let settled = core.registry.retain_settled(&mut rows);
         settled.map_err(|error| core.handle_index_error(&error))?;
         if is_last || !rows.is_empty() {
             return Ok(rows);

@@ -21,7 +21,7 @@ use std::time::Duration;
 use futures::future::join_all;
 
 use super::{CellSlice, Core, FULL_SHARE, OutOfService, Shards, WriteError, collector};
-use crate::ledger::{Purpose, SealedSegment};
+use crate::registry::{Purpose, SealedSegment};
 
 mod survey;
 
@@ -201,7 +201,7 @@ impl Shards {
         Ok(!moves.contains(&Err(MoveError::Unwritable)))
     }
 
-    /// Copies a shard to the end of an open segment. Each cell is verified, and the ledger compares the root.
+    /// Copies a shard to the end of an open segment. Each cell is verified, and the registry compares the root.
     async fn move_shard(self: &Arc<Self>, live: &LiveShard) -> Result<(), MoveError> {
         let located = self.locate(live.blob, live.shard).await;
         let located = located.map_err(|_| MoveError::Skipped)?;
@@ -300,7 +300,7 @@ impl Compaction {
     /// Measures the segments that have changed. Returns `false` if some are left for the next step.
     fn measure_changed(&mut self, core: &Core) -> Result<bool, OutOfService> {
         let now = core.monotonic();
-        let mut changed = core.ledger.take_changed_segments(MEASUREMENTS_MAX);
+        let mut changed = core.registry.take_changed_segments(MEASUREMENTS_MAX);
         let is_done = changed.len() < MEASUREMENTS_MAX;
         let due = self.retries.partition_point(|(time, _)| *time <= now);
         for (_, segment) in self.retries.drain(..due) {
@@ -329,7 +329,7 @@ impl Compaction {
         core: &Core,
         segment: u32,
     ) -> Result<Option<&mut Measurement>, OutOfService> {
-        let sealed = core.ledger.sealed_segment(segment);
+        let sealed = core.registry.sealed_segment(segment);
         if sealed.is_some() || self.segments.remove(&segment).is_some() {
             self.is_idle = false;
         }

@@ -174,7 +174,7 @@ pub(super) fn forget_superseded(core: &Core) -> Vec<(BlobId, u8)> {
     let mut live = Vec::new();
     let mut superseded = BTreeSet::new();
     for cell in writes {
-        match core.ledger.index().shard(cell.blob, cell.shard) {
+        match core.registry.index().shard(cell.blob, cell.shard) {
             Ok(Some(row)) if row.sequence == cell.sequence => {
                 live.extend(row.removed_at.is_none().then_some((cell.blob, cell.shard)));
             }

@@ -49,7 +49,7 @@ impl Core {
 
 /// Lets the index accept changes again if there is room, or if freeing garbage makes room. Blocks.
 pub(super) fn resume(core: &Core) -> Result<(), OutOfService> {
-    if !core.ledger.is_stalled() {
+    if !core.registry.is_stalled() {
         return Ok(());
     }
     if !has_room(core)? {
@@ -60,7 +60,7 @@ pub(super) fn resume(core: &Core) -> Result<(), OutOfService> {
             return Ok(());
         }
     }
-    match core.ledger.resume() {
+    match core.registry.resume() {
         Ok(()) => tracing::info!(disk = %core.label.disk, "index has space again"),
         Err(error) if error.is_full() => {
             tracing::debug!(disk = %core.label.disk, %error, "failed to open the index again");
@@ -80,7 +80,7 @@ fn has_room(core: &Core) -> Result<bool, OutOfService> {
 fn erase(core: &Core, blobs: &[BlobId]) -> Result<(), OutOfService> {
     let mut rows = Vec::new();
     for blob in blobs {
-        let shards = core.ledger.index().shards_of(*blob);
+        let shards = core.registry.index().shards_of(*blob);
         let shards = shards.map_err(|error| core.handle_index_error(&error))?;
         let live = shards
             .into_iter()

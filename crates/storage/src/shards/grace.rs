@@ -88,7 +88,7 @@ impl Core {
         let space = self.last_space();
         let free_bytes = space.available_bytes.saturating_sub(self.reserve_bytes());
         space.available_bytes < space.capacity_bytes / 10
-            || free_bytes / 2 < self.ledger.totals().garbage_bytes
+            || free_bytes / 2 < self.registry.totals().garbage_bytes
     }
 
     /// Returns whether readers have had time to renew the pins that they held before the disk was opened.

@@ -74,7 +74,7 @@ impl Shards {
         let free_bytes = available_bytes.saturating_sub(core.reserve_bytes());
         let was_full = faults.is_full.load(Ordering::Relaxed);
         let needed_bytes = FULL_BELOW_BYTES * if was_full { 2 } else { 1 };
-        let is_full = free_bytes < needed_bytes || core.ledger.is_stalled();
+        let is_full = free_bytes < needed_bytes || core.registry.is_stalled();
         faults.is_full.store(is_full, Ordering::Relaxed);
         if is_full {
             let reason = "the disk has no room for new shards";

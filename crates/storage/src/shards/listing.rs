@@ -119,7 +119,7 @@ impl Core {
         damaged: &[(BlobId, u8)],
     ) -> Result<Vec<Option<ShardDigest>>, OutOfService> {
         let failed = |error| self.take_out_of_service("list shards", &error);
-        let index = self.ledger.index();
+        let index = self.registry.index();
         let deadline = timer_now() + DIGEST_TIMEOUT;
         for selection in selections {
             let group = selection.recent_from.placement_group();
@@ -160,7 +160,7 @@ impl Core {
         let start = after.map_or(first, |after| after.max(first));
         let mut summaries = Vec::new();
         let visit = self
-            .ledger
+            .registry
             .index()
             .visit_shards(start.0, start.1, |blob, shard, row| {
                 if group.is_some_and(|group| blob.placement_group() != group) {

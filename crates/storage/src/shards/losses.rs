@@ -1,6 +1,6 @@
 //! Cells that are lost because the file of their segment is missing, or shorter than its synced length.
 //!
-//! All files are compared with the ledger when a disk is opened, and again in turn within a minute. Nothing of a loss
+//! All files are compared with the registry when a disk is opened, and again in turn within a minute. Nothing of a loss
 //! is stored, and no row is changed for it, so the cells count again if their file is put back.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -81,13 +81,13 @@ impl LostShards {
     }
 }
 
-/// Compares the files of all segments with the ledger. Blocks.
+/// Compares the files of all segments with the registry. Blocks.
 ///
 /// Cost: one `stat` for each segment. After a change, also one pass over the index.
 pub(super) fn check_all(core: &Core) -> Result<(), OutOfService> {
     let mut schedule = core.losses.schedule.lock();
     schedule.has_seen_change = false;
-    let segments = core.ledger.sample_segments(0, usize::MAX).into_iter();
+    let segments = core.registry.sample_segments(0, usize::MAX).into_iter();
     let found: Remains = segments
         .filter_map(|segment| Some((segment, remaining_len(core, segment)?)))
         .collect();
@@ -120,12 +120,12 @@ pub(super) fn check_all(core: &Core) -> Result<(), OutOfService> {
     Ok(())
 }
 
-/// Compares the files of the next few segments with the ledger, and follows the repair of known losses. Blocks.
+/// Compares the files of the next few segments with the registry, and follows the repair of known losses. Blocks.
 pub(super) fn check_next(core: &Core) -> Result<(), OutOfService> {
     let mut schedule = core.losses.schedule.lock();
-    let count = core.ledger.segment_count().div_ceil(CHECKS_PER_ROUND);
+    let count = core.registry.segment_count().div_ceil(CHECKS_PER_ROUND);
     let count = count.clamp(CHECKED_SEGMENTS_MIN, CHECKED_SEGMENTS_MAX);
-    let sample = core.ledger.sample_segments(schedule.next_segment, count);
+    let sample = core.registry.sample_segments(schedule.next_segment, count);
     if schedule.has_seen_change || sample.is_empty() {
         // Without the directory, no new segment could take the place of a lost one.
         let listed = core.disk.segments();
@@ -138,7 +138,7 @@ pub(super) fn check_next(core: &Core) -> Result<(), OutOfService> {
     // A segment whose lost cells were all replaced is no change: the search settles it.
     schedule.has_seen_change = sample.iter().any(|segment| {
         let found = remaining_len(core, *segment);
-        found != known.get(segment).copied() && core.ledger.needed_len(*segment).is_some()
+        found != known.get(segment).copied() && core.registry.needed_len(*segment).is_some()
     });
     if !known.is_empty()
         && listed_shards(core).is_empty()
@@ -153,7 +153,7 @@ pub(super) fn check_next(core: &Core) -> Result<(), OutOfService> {
 pub(super) fn listed_shards(core: &Core) -> Vec<(BlobId, u8)> {
     let mut shards = core.losses.shards.lock();
     shards.listed.retain(
-        |(cell, _)| match core.ledger.index().shard(cell.blob, cell.shard) {
+        |(cell, _)| match core.registry.index().shard(cell.blob, cell.shard) {
             Ok(row) => {
                 row.is_some_and(|row| row.sequence == cell.sequence && row.removed_at.is_none())
             }
@@ -181,9 +181,9 @@ pub(super) fn len_below(core: &Core, segment: u32, len: u64) -> Option<u64> {
 
 /// Returns the length of a segment's file if it lacks bytes that may be needed.
 fn remaining_len(core: &Core, segment: u32) -> Option<u64> {
-    let found = len_below(core, segment, core.ledger.needed_len(segment)?)?;
+    let found = len_below(core, segment, core.registry.needed_len(segment)?)?;
     // The collector may have emptied and deleted the segment meanwhile.
-    core.ledger.needed_len(segment).map(|_| found)
+    core.registry.needed_len(segment).map(|_| found)
 }
 
 fn is_lost(remains: &Remains, cell: CellLocation) -> bool {
@@ -198,7 +198,8 @@ fn search(core: &Core, schedule: &mut Schedule) -> Result<u64, OutOfService> {
     let remains = core.losses.remains.lock().clone();
     let mut settled = remains.clone();
     settled.retain(|segment, _| {
-        core.ledger.sealed_segment(*segment).is_some() || core.ledger.needed_len(*segment).is_none()
+        core.registry.sealed_segment(*segment).is_some()
+            || core.registry.needed_len(*segment).is_none()
     });
     let (shards, needed) = find_shards(core, &remains)?;
     let count = shards.cell_count();
@@ -208,7 +209,7 @@ fn search(core: &Core, schedule: &mut Schedule) -> Result<u64, OutOfService> {
     schedule.search_due_at = ended + (ended - started) * PAUSE_PER_SEARCH_TIME;
     settled.retain(|segment, _| !needed.contains(segment) && core.check_writable().is_ok());
     for (segment, len) in settled {
-        let shortened = core.ledger.shorten_segment(segment, len);
+        let shortened = core.registry.shorten_segment(segment, len);
         shortened.map_err(|error| core.handle_index_error(&error))?;
         core.losses.remains.lock().remove(&segment);
     }
@@ -226,7 +227,7 @@ fn find_shards(
         return Ok((shards, segments));
     }
     let first = (BlobId::from_bits(0), 0);
-    let index = core.ledger.index();
+    let index = core.registry.index();
     let scanned = index.scan_shards(first, &mut |blob, shard, row| {
         let mut last = None;
         let mut count = 0;

@@ -9,7 +9,7 @@ use cairn_types::id::DiskId;
 use super::reader::{Cause, Finder};
 use crate::disk::Space;
 use crate::label::Label;
-use crate::ledger::SpaceTotals;
+use crate::registry::SpaceTotals;
 
 pub(super) struct DiskMetrics {
     pub(super) syncs: Counter,

@@ -11,7 +11,7 @@ use super::{
     CellFrames, CellSlice, Core, OutOfService, ReadError, ShardSummary, ShardWriter, Shards,
     WriteError, reader,
 };
-use crate::ledger::WriteConflict;
+use crate::registry::WriteConflict;
 
 /// Number of shards that a drop examines in one step. A fence waits for one step at most.
 const DROP_STEP_SHARDS: usize = 1024;
@@ -39,7 +39,7 @@ impl Shards {
         self.advance_epoch(group, epoch).await?;
         drop(self.drop_step.lock().await);
         let core = Arc::clone(&self.core);
-        let count = move || core.ledger.open_writes_before(group, epoch);
+        let count = move || core.registry.open_writes_before(group, epoch);
         Ok(self.threads.run(count).await.map_err(OutOfService::from)?)
     }
 
@@ -145,7 +145,7 @@ fn drop_misplaced(
     let (rows, next) = read_step(core, first, epoch)?;
     let blobs = rows.into_iter().map(|(blob, _)| blob).collect();
     let removed = core
-        .ledger
+        .registry
         .remove_misplaced(&blobs, own_shard, epoch, core.now());
     Ok(DropStep {
         blobs: Vec::new(),
@@ -162,14 +162,14 @@ fn read_step(
 ) -> Result<(Vec<StepRow>, Option<BlobId>), WriteError> {
     core.check_in_service()?;
     let group = first.placement_group();
-    let known = core.ledger.fence(group);
+    let known = core.registry.fence(group);
     if known > epoch {
         let writer = epoch;
         return Err(WriteConflict::StaleEpoch { writer, known }.into());
     }
     let mut rows = Vec::<StepRow>::new();
     let mut next = None;
-    let index = core.ledger.index();
+    let index = core.registry.index();
     let visited = index.visit_shards(first, 0, |blob, _, row| {
         if blob.placement_group() != group {
             return false;

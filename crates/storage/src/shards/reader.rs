@@ -181,7 +181,7 @@ impl From<OutOfService> for ReadError {
 /// Looks up a shard. A removed shard can still be found until its space is freed.
 pub(super) fn locate(core: &Core, blob: BlobId, shard: u8) -> Result<LocatedShard, ReadError> {
     core.check_in_service()?;
-    let row = core.ledger.index().shard(blob, shard);
+    let row = core.registry.index().shard(blob, shard);
     let row = row.map_err(|error| core.handle_index_error(&error))?;
     let row = row.ok_or(ReadError::Missing)?;
     Ok(LocatedShard::new(blob, shard, row))

@@ -126,7 +126,7 @@ impl Shards {
     /// The disk is out of service.
     pub async fn scrub(&self, settings: ScrubSettings) -> Result<Duration, OutOfService> {
         let core = Arc::clone(&self.core);
-        let live_bytes = core.ledger.totals().live_bytes;
+        let live_bytes = core.registry.totals().live_bytes;
         let start = core.clock.monotonic();
         let now = core.now();
         let has_just_opened =
@@ -200,7 +200,7 @@ fn advance(
     let operation = core.begin_background();
     let plan = core.scrub.lock().plan.take();
     let plan = plan.unwrap_or_else(|| {
-        let sequence = core.ledger.last_sequence();
+        let sequence = core.registry.last_sequence();
         core.scrub.lock().planned_sequence = Some(sequence);
         Plan::new(core, position)
     });

@@ -76,7 +76,7 @@ async fn disk_stays_readable_while_index_has_no_space_and_then_resumes() {
     let mut open = begin().unwrap();
     open.write_cell(0, cell.clone(), hashes).await.unwrap();
 
-    shards.core.ledger.stall();
+    shards.core.registry.stall();
 
     assert_eq!(begin().err(), Some(WriteError::Full));
     assert_eq!(open.finish().await, Err(WriteError::Full));
@@ -111,7 +111,7 @@ async fn misplaced_shard_is_freed_and_its_sibling_survives_the_loss_of_the_index
     }
 
     // The time 0 skips the read grace.
-    let removed = (shards.core.ledger).remove_misplaced(&[blob].into(), 1, Epoch::new(1), 0);
+    let removed = (shards.core.registry).remove_misplaced(&[blob].into(), 1, Epoch::new(1), 0);
     assert_eq!((removed.unwrap(), shards.collect().await), (1, Ok(1)));
 
     let index_dir = shards.core.disk.index_dir().to_owned();
@@ -135,8 +135,8 @@ async fn aborted_cells_that_a_stalled_index_does_not_cover_are_not_settled() {
     let hashes = frame_hashes(blob, 0, 0, &cell);
     writer.write_cell(0, cell, hashes).await.unwrap();
     writer.finish().await.unwrap();
-    let ledger = &shards.core.ledger;
-    let indexed = ledger.index().shards_of(blob).unwrap()[0].1.cells[0];
+    let registry = &shards.core.registry;
+    let indexed = registry.index().shards_of(blob).unwrap()[0].1.cells[0];
     let mut later = indexed;
     later.offset += 4096;
     let row = |cell| crate::index::rows::GarbageRow {
@@ -148,13 +148,13 @@ async fn aborted_cells_that_a_stalled_index_does_not_cover_are_not_settled() {
         cells: vec![cell],
     };
 
-    ledger.stall();
-    ledger.seal_segment(indexed.segment, 8192).unwrap();
+    registry.stall();
+    registry.seal_segment(indexed.segment, 8192).unwrap();
 
     let mut removed = row(later);
     removed.tombstone_segment = Some(indexed.segment);
     let mut rows = vec![row(indexed), row(later), removed.clone()];
-    ledger.retain_settled(&mut rows).unwrap();
+    registry.retain_settled(&mut rows).unwrap();
     assert_eq!(rows, [row(indexed), removed]);
     shards.close();
 }

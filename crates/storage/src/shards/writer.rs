@@ -18,8 +18,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use super::{Core, WriteError, losses};
 use crate::disk::{SegmentFile, is_full};
 use crate::index::rows::CellLocation;
-use crate::ledger::BlobRemoval;
 use crate::record::{HEADER_LEN, Header, RECORD_LEN_MAX, RecordKind};
+use crate::registry::BlobRemoval;
 
 /// Maximum total length in bytes of the commands queued for one writer; when the queue is full, callers wait.
 const QUEUE_LEN: usize = 4 << 20;
@@ -412,7 +412,7 @@ impl WriterThread {
             return Err(error.clone());
         }
         self.core.check_writable()?;
-        let prepared = self.core.ledger.prepare(sequence, root);
+        let prepared = self.core.registry.prepare(sequence, root);
         prepared.map_err(|error| self.core.index_write_error(&error))??;
         self.write_cell(sequence, RecordKind::LastCell, last)
     }
@@ -434,13 +434,13 @@ impl WriterThread {
             segment: 0,
         };
         let location = self.append(header, &cell.table, &cell.data)?;
-        self.core.ledger.add_cell(sequence, location);
+        self.core.registry.add_cell(sequence, location);
         Ok(())
     }
 
     fn write_tombstones(&mut self, blobs: &[BlobId]) -> Result<BlobRemoval, WriteError> {
         self.core.check_writable()?;
-        let started = self.core.ledger.begin_removal(blobs);
+        let started = self.core.registry.begin_removal(blobs);
         let (sequence, blobs) = started.map_err(|error| self.core.index_write_error(&error))?;
         let mut removal = BlobRemoval {
             blobs,
@@ -521,7 +521,7 @@ impl WriterThread {
         };
         // The whole disk may be gone.
         core.check_label()?;
-        let sealed = core.ledger.seal_segment(open.segment, open.end);
+        let sealed = core.registry.seal_segment(open.segment, open.end);
         sealed.map_err(|error| core.index_write_error(&error))
     }
 
@@ -539,10 +539,10 @@ impl WriterThread {
             self.seal()?;
         }
         if self.open.is_none() {
-            let segment = self.core.ledger.new_segment();
+            let segment = self.core.registry.new_segment();
             let created = self.core.disk.create_segment(segment);
             let file = created.map_err(|error| {
-                self.core.ledger.cancel_segment(segment);
+                self.core.registry.cancel_segment(segment);
                 self.core.handle_write_error("create segment", &error)
             })?;
             self.open = Some(OpenSegment {
@@ -583,7 +583,7 @@ impl WriterThread {
             .map_err(|error| self.core.take_out_of_service("measure disk space", &error))?;
         let (reserve, limit) = if !header.kind.is_cell() {
             (INDEX_RESERVE_LEN, ALLOCATION_LEN_MIN)
-        } else if self.core.ledger.is_move(header.sequence) {
+        } else if self.core.registry.is_move(header.sequence) {
             let reserve = self.core.reserve_bytes();
             (reserve - COMPACTION_RESERVE_LEN, RECORD_LEN_MAX)
         } else {
@@ -615,7 +615,7 @@ impl WriterThread {
             }
             _ => {}
         }
-        core.ledger
+        core.registry
             .seal_segment(open.segment, open.end)
             .map_err(|error| core.index_write_error(&error))
     }
@@ -666,7 +666,7 @@ impl WriterThread {
             self.unsynced_bytes = 0;
         }
         let synced = (open.segment, open.end);
-        let results = self.core.ledger.commit(sequences, removals, synced);
+        let results = self.core.registry.commit(sequences, removals, synced);
         let answers = results.map_err(|error| self.core.index_write_error(&error))?;
         Ok(answers
             .into_iter()
@@ -676,7 +676,7 @@ impl WriterThread {
 
     fn abandon(&self, sequence: u64) {
         if self.core.check_in_service().is_ok()
-            && let Err(error) = self.core.ledger.abandon(sequence)
+            && let Err(error) = self.core.registry.abandon(sequence)
         {
             self.core.handle_index_error(&error);
         }

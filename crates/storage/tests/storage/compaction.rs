@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cairn_runtime::{ManualClock, Metrics};
 use cairn_storage::disk::Disk;
 use cairn_storage::label::Label;
-use cairn_storage::ledger::WriteConflict;
+use cairn_storage::registry::WriteConflict;
 use cairn_storage::shards::{CellSlice, ReadError, ShardWriter, Shards, WriteError};
 use cairn_testkit::simulated_disk::{Faults, SimulatedDisk};
 use cairn_types::id::Epoch;

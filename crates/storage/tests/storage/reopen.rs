@@ -9,7 +9,7 @@ use std::time::Duration;
 use cairn_runtime::{Metrics, SystemClock};
 use cairn_storage::index::Index;
 use cairn_storage::label::{Label, segment_len_bytes};
-use cairn_storage::ledger::WriteConflict;
+use cairn_storage::registry::WriteConflict;
 use cairn_storage::shards::{CellSlice, ReadError, Shards, WriteError};
 use cairn_testkit::simulated_disk::SimulatedDisk;
 use cairn_types::id::{Epoch, PlacementGroupId};

@@ -2,7 +2,7 @@
 
 use cairn_types::id::GroupId;
 use cairn_types::namespace::RootView;
-use cairn_types::namespace::quota::{AllowanceChange, Ledger, OwnerQuotas, Share, Usage};
+use cairn_types::namespace::quota::{AllowanceChange, OwnerQuotas, QuotaLedger, Share, Usage};
 use proptest::collection::{btree_map, vec};
 use proptest::option;
 use proptest::prelude::{Strategy, any, prop_oneof};
@@ -14,10 +14,10 @@ pub(super) fn usage() -> impl Strategy<Value = Usage> {
     any::<(u64, u64)>().prop_map(|(bytes, objects)| Usage { bytes, objects })
 }
 
-pub(super) fn ledger() -> impl Strategy<Value = Ledger> {
+pub(super) fn ledger() -> impl Strategy<Value = QuotaLedger> {
     let reserved = btree_map((0..4_u16).prop_map(GroupId::new), usage(), 0..3);
     (canonical_id(), epoch(), quota(), any::<bool>(), reserved).prop_map(
-        |(owner, revision, quota, needs_count, reserved)| Ledger {
+        |(owner, revision, quota, needs_count, reserved)| QuotaLedger {
             owner,
             revision,
             quota,

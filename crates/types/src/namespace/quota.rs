@@ -1,7 +1,7 @@
 //! Quotas of owners, which span the buckets of an account or a standalone user.
 //!
 //! These buckets lie in several data groups, and no command can read two groups. So the root group has a
-//! [`Ledger`] that reserves a part of the quota for each group, and each group has a [`Share`], with which it
+//! [`QuotaLedger`] that reserves a part of the quota for each group, and each group has a [`Share`], with which it
 //! refuses writes beyond its *allowance*. Three rules keep the sum within the quota:
 //!
 //! 1. An allowance is never larger than the group's reservation in the ledger of the same revision.
@@ -30,7 +30,7 @@ pub struct Usage {
 /// Quota of an owner, and its division among the data groups. It outlives the quota and the owner, so that a
 /// revision is never used twice.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Ledger {
+pub struct QuotaLedger {
     /// Stored account, or the cluster's root user.
     pub owner: CanonicalId,
     /// Counter that grows by 1 with each change; 0 if the owner never had a quota.
@@ -136,7 +136,7 @@ impl std::iter::Sum for Usage {
     }
 }
 
-impl Ledger {
+impl QuotaLedger {
     /// Creates the ledger of an owner that never had a quota.
     pub fn new(owner: CanonicalId) -> Self {
         Self {

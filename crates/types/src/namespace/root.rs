@@ -3,7 +3,7 @@
 use super::account::AccountMutation;
 use super::identity::{IdentityTransaction, IdentityVersion, RecordChanges};
 use super::maintenance::{MaintenanceMutation, WorkRecord};
-use super::quota::{Ledger, OwnerQuotas};
+use super::quota::{OwnerQuotas, QuotaLedger};
 use crate::account::{CanonicalId, IdentityPage};
 use crate::cluster::{ChangedIds, Disk, MetaNode, Profile, StorageNode, Topology};
 use crate::encryption::ClusterKey;
@@ -176,7 +176,7 @@ pub enum RootMutation {
     Identity(IdentityTransaction),
     /// Replaces the ledger of an owner. Refused with `PreconditionFailed` unless its revision is that of the
     /// stored ledger plus 1. A change of the quota is also refused if the owner does not exist.
-    PutLedger(Ledger),
+    PutLedger(QuotaLedger),
 }
 
 /// Result of a mutation of the root group.
@@ -402,7 +402,7 @@ pub enum RootView {
     /// Quota of one owner.
     Ledger {
         /// Stored ledger, or else an empty one.
-        ledger: Ledger,
+        ledger: QuotaLedger,
         /// Buckets of the owner in state `Creating`; only if the ledger needs a count.
         creating: Vec<BucketId>,
     },

@@ -122,7 +122,7 @@ fn acknowledged_writes_survive_twenty_power_cuts_of_all_nodes() {
             );
             break;
         }
-        traffic = Traffic::resume(&runtime, &cluster, &mut rng, written.ledgers, DEFAULT_MIX);
+        traffic = Traffic::resume(&runtime, &cluster, &mut rng, written.models, DEFAULT_MIX);
     }
     cluster.finish(&[]);
 }

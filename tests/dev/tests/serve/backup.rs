@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::inline::flip;
-use cairn_dev_tests::ledger::Ledger;
+use cairn_dev_tests::key_model::KeyModel;
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::rng::Rng;
 use cairn_dev_tests::scratch::Scratch;
@@ -226,8 +226,8 @@ fn back_up_and_restore(count: u64, large_len: u64) {
     put(&server, &objects);
     let mut rng = Rng::from_environment("backup");
     let mut start_load = || {
-        let ledgers = vec![Ledger::new(BUCKET)];
-        let load = Load::start(&runtime, &server.client(), ledgers, &mut rng, SMALL_PERCENT);
+        let models = vec![KeyModel::new(BUCKET)];
+        let load = Load::start(&runtime, &server.client(), models, &mut rng, SMALL_PERCENT);
         assert!(load.wait_for(50, LONG_TIMEOUT));
         load
     };

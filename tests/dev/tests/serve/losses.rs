@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use cairn_dev_tests::ledger::Ledger;
+use cairn_dev_tests::key_model::KeyModel;
 use cairn_dev_tests::rng::Rng;
 use cairn_dev_tests::server::{Options, Server};
 use cairn_dev_tests::wait;
@@ -128,8 +128,8 @@ fn snapshot_of_all_directories_at_one_instant_has_every_acknowledged_write() {
     let runtime = runtime();
     let (_scratch, options) = serve(3);
     let (_other, copy) = serve(3);
-    let (server, ledgers) = start_with_ledgers(&options);
-    let load = Load::start(&runtime, &server.client(), ledgers, &mut rng, SMALL_PERCENT);
+    let (server, models) = start_with_models(&options);
+    let load = Load::start(&runtime, &server.client(), models, &mut rng, SMALL_PERCENT);
     assert!(load.wait_for(20 + rng.below(30), TIMEOUT));
     kill_process(
         Pid::from_raw(server.pid().cast_signed()).unwrap(),
@@ -169,18 +169,18 @@ fn is_survivable(server: &Server, lost: &[PathBuf]) -> bool {
     ran.status.success()
 }
 
-fn start_with_ledgers(options: &Options) -> (Server, Vec<Ledger>) {
+fn start_with_models(options: &Options) -> (Server, Vec<KeyModel>) {
     let server = Server::start(options);
     run(&server, &format!("bucket create {BUCKET}"), 0);
-    (server, (0..2).map(|_| Ledger::new(BUCKET)).collect())
+    (server, (0..2).map(|_| KeyModel::new(BUCKET)).collect())
 }
 
-fn start_and_check(options: &Options, ledgers: &mut [Ledger]) -> Server {
+fn start_and_check(options: &Options, models: &mut [KeyModel]) -> Server {
     let server = Server::start(options);
     let client = server.client();
     runtime().block_on(async {
-        resolve_unknown(&client, ledgers).await;
-        check(&client, ledgers).await;
+        resolve_unknown(&client, models).await;
+        check(&client, models).await;
     });
     server
 }
@@ -198,17 +198,17 @@ fn lose_sets(limit: usize) {
             let (_scratch, options) = serve(count);
             let lost = (0..count).filter(|at| set >> at & 1 == 1);
             let lost: Vec<_> = lost.map(|at| options.disks[at].clone()).collect();
-            let (server, ledgers) = start_with_ledgers(&options);
-            let load = Load::start(&runtime, &server.client(), ledgers, &mut rng, SMALL_PERCENT);
+            let (server, models) = start_with_models(&options);
+            let load = Load::start(&runtime, &server.client(), models, &mut rng, SMALL_PERCENT);
             assert!(load.wait_for(10 + rng.below(30), TIMEOUT));
             wait_until_safe(&server, parity);
             assert!(is_survivable(&server, &lost));
             server.kill();
-            let mut ledgers = load.end(&runtime);
+            let mut models = load.end(&runtime);
             for disk in &lost {
                 unmount(disk);
             }
-            let server = start_and_check(&options, &mut ledgers);
+            let server = start_and_check(&options, &mut models);
             write(&server, "later");
             assert!(has(&server, "later"));
             assert_eq!(run(&server, "status", 2)["survives"]["disks"], 0);
@@ -225,7 +225,7 @@ fn go_and_come_back(count: usize, rounds: usize) {
     let mut rng = Rng::from_environment("away and back");
     let runtime = runtime();
     let (_scratch, options) = serve(count);
-    let (mut server, mut ledgers) = start_with_ledgers(&options);
+    let (mut server, mut models) = start_with_models(&options);
     for round in 0..rounds {
         let disk = rng.choose(&options.disks);
         let leaves_early = round % 2 == 0;
@@ -236,7 +236,7 @@ fn go_and_come_back(count: usize, rounds: usize) {
             unmount(disk);
             server = Server::start(&options);
         }
-        let load = Load::start(&runtime, &server.client(), ledgers, &mut rng, SMALL_PERCENT);
+        let load = Load::start(&runtime, &server.client(), models, &mut rng, SMALL_PERCENT);
         if leaves_early {
             unmount(disk);
             wait_for_status(&server, |status| {
@@ -261,11 +261,11 @@ fn go_and_come_back(count: usize, rounds: usize) {
             });
         }
         server.kill();
-        ledgers = load.end(&runtime);
+        models = load.end(&runtime);
         if returns_early {
             mount(disk);
         }
-        server = start_and_check(&options, &mut ledgers);
+        server = start_and_check(&options, &mut models);
         if !leaves_early && !returns_early {
             mount(disk);
         }

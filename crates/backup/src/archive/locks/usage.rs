@@ -6,7 +6,7 @@
 
 use futures::future::BoxFuture;
 
-use super::Ledger;
+use super::VolumeLocks;
 use crate::archive::{Archive, LockUsage};
 use crate::error::Error;
 
@@ -43,10 +43,10 @@ impl Archive {
         Ok(false)
     }
 
-    /// Whether this history has locked files. The ledger outlasts the locks, and a locked point outlasts an attack.
+    /// Whether this history has locked files. Their record outlasts the locks, and a locked point outlasts an attack.
     /// Both are encrypted, so the key of the place cannot forge them.
     async fn has_locked(&self) -> Result<bool, Error> {
-        if Ledger::load(self).await?.has_lock_after(0) {
+        if VolumeLocks::load(self).await?.has_lock_after(0) {
             return Ok(true);
         }
         let Some(versions) = self.versions().await? else {

@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use cairn_types::account::CanonicalId;
 use cairn_types::id::{Epoch, GroupId};
-use cairn_types::namespace::quota::{Ledger, Share, Usage};
+use cairn_types::namespace::quota::{QuotaLedger, Share, Usage};
 use cairn_types::settings::Quota;
 
 use super::Golden;
@@ -15,7 +15,7 @@ pub(super) fn rows(golden: &mut Golden) {
     let revision = Epoch::new(3);
     let usage = |bytes, objects| Usage { bytes, objects };
     golden.row("owner-quotas", &key::quota::quotas(), &QuotasRow(revision));
-    let ledger = Ledger {
+    let ledger = QuotaLedger {
         owner: CanonicalId::parse("owner").unwrap(),
         revision,
         quota: Quota {

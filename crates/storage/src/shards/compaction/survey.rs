@@ -63,7 +63,7 @@ impl Survey {
     /// Processes the next part of the segment, and returns whether another part follows. The scan ends early
     /// if the segment is deleted or cannot be read. Blocks.
     pub(super) fn advance(&mut self, core: &Core) -> Result<bool, OutOfService> {
-        let Some(sealed) = core.ledger.sealed_segment(self.segment) else {
+        let Some(sealed) = core.registry.sealed_segment(self.segment) else {
             return Ok(false);
         };
         let (records, has_more) = match self.read_records(core) {
@@ -104,7 +104,7 @@ impl Survey {
         runs.retain(|run| !run.hole().is_empty());
         if drops_tombstones && !runs.is_empty() {
             // Otherwise a crash could restore an older index, in which the removed shards are still live.
-            let synced = core.ledger.index().sync();
+            let synced = core.registry.index().sync();
             synced.map_err(|error| core.handle_index_error(&error))?;
         }
         match free_space(core, &runs) {
@@ -135,7 +135,7 @@ impl Survey {
         if !self.seen.insert(header.sequence) {
             return Ok(());
         }
-        let row = core.ledger.index().shard(header.blob, header.shard);
+        let row = core.registry.index().shard(header.blob, header.shard);
         let row = row.map_err(|error| core.handle_index_error(&error))?;
         let live = row.filter(|row| row.sequence == header.sequence && row.removed_at.is_none());
         self.shards.extend(live.map(|row| LiveShard {

@@ -57,7 +57,8 @@ impl Plan {
     /// Begins a plan for the cells from `from` on. Blocks.
     pub(super) fn new(core: &Core, from: CellPosition) -> Self {
         // A long shard has a cell for each MiB.
-        let cells = core.ledger.index().estimated_rows() + (core.ledger.totals().live_bytes >> 20);
+        let cells =
+            core.registry.index().estimated_rows() + (core.registry.totals().live_bytes >> 20);
         let wanted = usize::try_from(cells / PLANS_PER_PASS).unwrap_or(usize::MAX);
         let affordable = core.scrub.plan_bytes / size_of::<PlannedCell>();
         Self {
@@ -111,7 +112,7 @@ impl Plan {
     fn search(&mut self, core: &Core, first: (BlobId, u8)) -> Result<(), OutOfService> {
         let mut count = 0;
         let scanned = core
-            .ledger
+            .registry
             .index()
             .scan_shards(first, &mut |blob, shard, row| {
                 if count >= SEARCH_STEP_CELLS {

@@ -20,7 +20,7 @@
 //!
 //! The fence of a placement group is checked only when an attempt begins, and only `set_epoch` raises it.
 //!
-//! If the index runs out of space, the ledger is stalled until `resume`: it keeps the batch that failed, and
+//! If the index runs out of space, the registry is stalled until `resume`: it keeps the batch that failed, and
 //! rejects all further changes, because they would be computed from rows that lack that batch.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -89,14 +89,14 @@ pub enum Purpose {
 /// Index of a disk, together with the in-memory state that must stay consistent with it. The module
 /// documentation describes the order of the steps in a write.
 #[derive(Debug)]
-pub struct Ledger {
+pub struct ShardRegistry {
     index: Index,
     changes: Mutex<Backlog>,
-    state: Mutex<LedgerState>,
+    state: Mutex<RegistryState>,
     is_stalled: AtomicBool,
 }
 
-/// Changes that wait until a stalled ledger resumes.
+/// Changes that wait until a stalled registry resumes.
 #[derive(Debug, Default)]
 struct Backlog {
     /// Batch whose write has failed. The state in memory already contains its changes.
@@ -109,7 +109,7 @@ struct Backlog {
 
 /// State in memory that changes together with the index.
 #[derive(Debug)]
-pub struct LedgerState {
+pub struct RegistryState {
     /// Space usage by segment.
     pub usage: SpaceUsage,
     /// Stored form of the live bytes in `usage`. It also covers segments whose files are missing.
@@ -159,7 +159,7 @@ impl Attempt {
     }
 }
 
-impl LedgerState {
+impl RegistryState {
     /// Creates the in-memory state of a disk. It starts with no write attempts and no pins.
     pub fn new(usage: SpaceUsage, advanced_epochs: EpochTable, counters: CounterRow) -> Self {
         Self {
@@ -241,9 +241,9 @@ impl LedgerState {
     }
 }
 
-impl Ledger {
-    /// Creates a ledger from an index and the matching state.
-    pub fn new(index: Index, state: LedgerState) -> Self {
+impl ShardRegistry {
+    /// Creates a registry from an index and the matching state.
+    pub fn new(index: Index, state: RegistryState) -> Self {
         Self {
             index,
             changes: Mutex::default(),
@@ -252,7 +252,7 @@ impl Ledger {
         }
     }
 
-    /// Returns the index, for reading only. All changes must go through the ledger.
+    /// Returns the index, for reading only. All changes must go through the registry.
     pub fn index(&self) -> &Index {
         &self.index
     }
@@ -730,7 +730,7 @@ impl Ledger {
             })
     }
 
-    /// Takes the lock for a change, unless the ledger is stalled.
+    /// Takes the lock for a change, unless the registry is stalled.
     fn begin_change(&self) -> Result<MutexGuard<'_, Backlog>, IndexError> {
         let backlog = self.changes.lock();
         if self.is_stalled() {
@@ -739,7 +739,7 @@ impl Ledger {
         Ok(backlog)
     }
 
-    fn lock_state(&self) -> MutexGuard<'_, LedgerState> {
+    fn lock_state(&self) -> MutexGuard<'_, RegistryState> {
         self.state.lock()
     }
 }
@@ -748,41 +748,41 @@ impl Ledger {
 mod tests {
     use super::*;
 
-    fn empty_ledger(dir: &std::path::Path) -> Ledger {
-        let state = LedgerState::new(
+    fn empty_registry(dir: &std::path::Path) -> ShardRegistry {
+        let state = RegistryState::new(
             SpaceUsage::default(),
             EpochTable::default(),
             CounterRow::default(),
         );
-        Ledger::new(Index::open(dir).unwrap(), state)
+        ShardRegistry::new(Index::open(dir).unwrap(), state)
     }
 
     #[test]
     fn cancelled_segment_is_forgotten() {
         let dir = tempfile::tempdir().unwrap();
-        let ledger = empty_ledger(dir.path());
-        let first = ledger.new_segment();
-        assert!(ledger.lock_state().usage.segment_row(first).is_some());
-        ledger.cancel_segment(first);
-        assert_eq!(ledger.lock_state().usage.segment_row(first), None);
-        assert_ne!(ledger.new_segment(), first);
+        let registry = empty_registry(dir.path());
+        let first = registry.new_segment();
+        assert!(registry.lock_state().usage.segment_row(first).is_some());
+        registry.cancel_segment(first);
+        assert_eq!(registry.lock_state().usage.segment_row(first), None);
+        assert_ne!(registry.new_segment(), first);
     }
 
     #[test]
     fn move_cannot_overtake_a_removal_that_is_not_committed_yet() {
         let dir = tempfile::tempdir().unwrap();
-        let ledger = empty_ledger(dir.path());
+        let registry = empty_registry(dir.path());
         let blob = BlobId::from_bits(1);
         let root = [7; HASH_LEN];
-        let begin = |purpose| ledger.begin(blob, 0, Epoch::new(1), purpose).unwrap();
-        let prepare = |sequence| ledger.prepare(sequence, root).unwrap();
+        let begin = |purpose| registry.begin(blob, 0, Epoch::new(1), purpose).unwrap();
+        let prepare = |sequence| registry.prepare(sequence, root).unwrap();
         let original = begin(Purpose::Store);
         prepare(original).unwrap();
-        ledger.commit(&[original], &[], (1, 0)).unwrap();
+        registry.commit(&[original], &[], (1, 0)).unwrap();
         let purpose = Purpose::Move { original };
 
         let earlier = begin(purpose);
-        let removal = ledger.begin_removal(&[blob]).unwrap();
+        let removal = registry.begin_removal(&[blob]).unwrap();
         for sequence in [earlier, begin(purpose)] {
             assert_eq!(prepare(sequence), Err(WriteConflict::BlobRemoved));
         }

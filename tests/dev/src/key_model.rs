@@ -30,10 +30,10 @@ pub enum ObjectKind {
 
 /// Keys of one writer. No other writer changes them.
 #[derive(Debug)]
-pub struct Ledger {
+pub struct KeyModel {
     bucket: String,
     keys: BTreeMap<String, Entry>,
-    /// Keys with operations acknowledged since the last [`Ledger::check_recent`].
+    /// Keys with operations acknowledged since the last [`KeyModel::check_recent`].
     recent: BTreeSet<String>,
     versions: u64,
     /// Number of acknowledged operations.
@@ -88,8 +88,8 @@ impl ObjectKind {
     }
 }
 
-impl Ledger {
-    /// Creates a ledger of keys in a bucket; no key has an object yet.
+impl KeyModel {
+    /// Creates a model of keys in a bucket; no key has an object yet.
     pub fn new(bucket: &str) -> Self {
         Self {
             bucket: bucket.to_owned(),
@@ -119,7 +119,7 @@ impl Ledger {
     }
 
     /// Whether an operation on this key has an unknown outcome. Such a key must not be written before
-    /// [`Ledger::resolve_unknown`].
+    /// [`KeyModel::resolve_unknown`].
     pub fn has_unknown_outcome(&self, key: &str) -> bool {
         self.keys
             .get(key)
@@ -158,9 +158,9 @@ impl Ledger {
     /// response shows no state, such as a 503.
     ///
     /// # Panics
-    /// If the response shows a state that the key cannot have, or the key is not in this ledger.
+    /// If the response shows a state that the key cannot have, or the key is not in this model.
     pub fn verify(&self, key: &str, sent: &SendResult) -> bool {
-        let entry = self.keys.get(key).expect("a key of this ledger");
+        let entry = self.keys.get(key).expect("a key of this model");
         match sent {
             Ok(response) if matches!(response.status, 200 | 404) => {
                 entry.find(key, response.status, &response.body);
@@ -174,7 +174,7 @@ impl Ledger {
     /// operation is in flight.
     ///
     /// # Panics
-    /// See [`Ledger::check`].
+    /// See [`KeyModel::check`].
     pub async fn resolve_unknown(&mut self, client: &S3Client) {
         for (key, entry) in &mut self.keys {
             if !entry.possible.is_empty() {
@@ -188,7 +188,7 @@ impl Ledger {
     /// often, this also checks versions that are replaced later.
     ///
     /// # Panics
-    /// See [`Ledger::check`].
+    /// See [`KeyModel::check`].
     pub async fn check_recent(&mut self, client: &S3Client) {
         for key in std::mem::take(&mut self.recent) {
             let entry = self.keys.get(&key).expect("noted before");
@@ -220,7 +220,7 @@ impl Ledger {
 }
 
 impl Entry {
-    /// Returns the key's state according to a response. Panics if the ledger does not allow that state.
+    /// Returns the key's state according to a response. Panics if the model does not allow that state.
     fn find(&self, key: &str, status: u16, body: &[u8]) -> KeyState {
         let len = u64::try_from(body.len()).unwrap_or(u64::MAX);
         let mut candidates = self.possible.iter().chain([&self.acknowledged]);

@@ -32,7 +32,7 @@ const RECORD_INTERVAL: Duration = Duration::from_mins(5);
 /// Locks of volumes, by id. The file is encrypted, so the key of the place cannot forge it. If it is lost or put back,
 /// locks are only extended earlier than necessary.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Ledger(BTreeMap<String, VolumeLock>);
+pub(crate) struct VolumeLocks(BTreeMap<String, VolumeLock>);
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct VolumeLock {
@@ -59,8 +59,8 @@ struct Extension<'a> {
     is_compliance: bool,
 }
 
-impl Ledger {
-    /// Reads the ledger. If its file is missing or damaged, no volume counts as locked.
+impl VolumeLocks {
+    /// Reads the recorded locks. If their file is missing or damaged, no volume counts as locked.
     ///
     /// # Errors
     /// When the place fails.
@@ -114,10 +114,10 @@ pub(super) async fn extend(
     needed_ms: u64,
 ) -> Result<Option<String>, Error> {
     let archive = versions.archive;
-    let mut stored = Ledger::load(archive).await?;
-    let mut ledger = stored.updated(versions, locker).await?;
+    let mut stored = VolumeLocks::load(archive).await?;
+    let mut volume_locks = stored.updated(versions, locker).await?;
     let mut due = Vec::from_iter(volumes.clone());
-    due.retain(|(id, _)| !ledger.is_locked_after(id, needed_ms.saturating_sub(1)));
+    due.retain(|(id, _)| !volume_locks.is_locked_after(id, needed_ms.saturating_sub(1)));
     let mut outcome = Ok(None);
     let mut recorded_at = locker.clock.monotonic();
     for batch in due.chunks(BATCH_VOLUMES) {
@@ -134,7 +134,7 @@ pub(super) async fn extend(
         let results: Vec<_> = locking.buffer_unordered(CONCURRENT_VOLUMES).collect().await;
         for (result, id) in results {
             match result {
-                Ok(lock) => ledger.0.extend([(id, lock)]),
+                Ok(lock) => volume_locks.0.extend([(id, lock)]),
                 Err(Failure::Refused(reason)) => outcome = outcome.and(Ok(Some(reason))),
                 Err(Failure::Failed(error @ Error::Damaged(_))) => {
                     archive.mark_damaged(&id).await?;
@@ -144,13 +144,13 @@ pub(super) async fn extend(
             }
         }
         if locker.clock.monotonic() > recorded_at + RECORD_INTERVAL {
-            archive.put_json(FILE, &ledger).await?;
-            stored.clone_from(&ledger);
+            archive.put_json(FILE, &volume_locks).await?;
+            stored.clone_from(&volume_locks);
             recorded_at = locker.clock.monotonic();
         }
     }
-    if ledger != stored {
-        archive.put_json(FILE, &ledger).await?;
+    if volume_locks != stored {
+        archive.put_json(FILE, &volume_locks).await?;
     }
     outcome
 }

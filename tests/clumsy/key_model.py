@@ -28,7 +28,7 @@ class Difference:
     is_unavailable: bool = False
 
 
-class Ledger:
+class KeyModel:
     """Writes by key, oldest first. Times are those of the true clock, in seconds since 1970."""
 
     def __init__(self) -> None:

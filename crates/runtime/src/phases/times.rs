@@ -23,7 +23,7 @@ const PHASES: [Phase; 7] = [
     Phase::Processing,
 ];
 
-pub(super) struct Ledger {
+pub(super) struct PhaseTimes {
     /// Monotonic time up to which all time is booked, in microseconds.
     booked_until_us: u64,
     /// Phase that applies without a wait.
@@ -51,7 +51,7 @@ struct DiskAccount {
     is_left_out: bool,
 }
 
-impl Ledger {
+impl PhaseTimes {
     pub(super) fn new(now: Duration) -> Self {
         Self {
             booked_until_us: micros(now),

@@ -1,6 +1,6 @@
 //! Record of the alerts that were announced, and of the messages that each channel has received. Does no I/O.
 //!
-//! The ledger holds no queue of messages. Each entry has the number of the message that carries its last change, and
+//! The alert log holds no queue of messages. Each entry has the number of the message that carries its last change, and
 //! each channel the number of the last message that it has received. So a channel that has failed for a while gets one
 //! message with all that it has missed.
 
@@ -13,16 +13,16 @@ use serde::{Deserialize, Serialize};
 
 use super::observation::{Class, Key};
 
-/// Maximum length of a ledger as JSON in bytes.
+/// Maximum length of an alert log as JSON in bytes.
 const JSON_LEN_MAX: usize = WorkRecord::MAX_VALUE_LEN;
 
-/// Length in bytes to which the texts of a ledger that is too long are cut.
+/// Length in bytes to which the texts of an alert log that is too long are cut.
 const SHORT_TEXT_LEN_MAX: usize = 240;
 
 /// State that passes from one sender to the next. It is stored and sent as JSON, so a new field needs a default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Ledger {
+pub(super) struct AlertLog {
     pub(super) edition: Edition,
     /// Number of the last message that was released to the channels.
     pub(super) released: u64,
@@ -98,18 +98,19 @@ impl Entry {
     }
 }
 
-impl Ledger {
-    /// Reads a ledger; `None` if it is malformed.
+impl AlertLog {
+    /// Reads an alert log; `None` if it is malformed.
     pub(super) fn from_json(json: &[u8]) -> Option<Self> {
         serde_json::from_slice(json).ok()
     }
 
-    /// Returns the ledger in at most `JSON_LEN_MAX` bytes. If need be, its texts are shortened, and the next check
+    /// Returns the alert log in at most `JSON_LEN_MAX` bytes. If need be, its texts are shortened, and the next check
     /// restores those of the present findings. The last resort is to leave out the least important entries, which the
     /// next sender then announces again.
     pub(super) fn to_json(&self) -> String {
-        let encode =
-            |ledger: &Self| serde_json::to_string(ledger).expect("all maps have strings as keys");
+        let encode = |alert_log: &Self| {
+            serde_json::to_string(alert_log).expect("all maps have strings as keys")
+        };
         let mut json = encode(self);
         if json.len() <= JSON_LEN_MAX {
             return json;
@@ -148,7 +149,7 @@ impl Ledger {
         channels.filter_map(|one| one.error.as_mut()).for_each(cut);
     }
 
-    /// Takes the place of this ledger if `other` is newer.
+    /// Takes the place of this alert log if `other` is newer.
     pub(super) fn adopt(&mut self, other: Self) {
         if other.edition > self.edition {
             *self = other;

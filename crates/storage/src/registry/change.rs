@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_types::id::BlobId;
 
-use super::{Attempt, BlobRemoval, LedgerState, WriteConflict};
+use super::{Attempt, BlobRemoval, RegistryState, WriteConflict};
 use crate::index::rows::{CellLocation, GarbageRow, ShardRow};
 use crate::index::{Batch, Index, IndexError};
 
@@ -42,14 +42,14 @@ impl Change {
     }
 
     /// Records that the segment is durable up to `end`.
-    pub(super) fn set_synced(&mut self, state: &mut LedgerState, segment: u32, end: u64) {
+    pub(super) fn set_synced(&mut self, state: &mut RegistryState, segment: u32, end: u64) {
         state.usage.set_synced(segment, end);
         self.segments.insert(segment);
     }
 
     /// Marks the shards of the removed blobs as removed. Shards that were written after the removal began are
     /// kept.
-    pub(super) fn remove(&mut self, state: &mut LedgerState, removal: &BlobRemoval) {
+    pub(super) fn remove(&mut self, state: &mut RegistryState, removal: &BlobRemoval) {
         for blob in removal.blobs.iter() {
             let live: Vec<(u8, ShardRow)> = self
                 .shards
@@ -72,7 +72,7 @@ impl Change {
     /// Marks a live shard as removed, and its cells as garbage.
     pub(super) fn remove_shard(
         &mut self,
-        state: &mut LedgerState,
+        state: &mut RegistryState,
         (blob, shard): (BlobId, u8),
         mut row: ShardRow,
         removed_at: u64,
@@ -94,7 +94,7 @@ impl Change {
     /// Commits a write attempt as a shard. Its cells must be durable.
     pub(super) fn commit_attempt(
         &mut self,
-        state: &mut LedgerState,
+        state: &mut RegistryState,
         sequence: u64,
     ) -> Result<(), WriteConflict> {
         let attempt = state
@@ -150,7 +150,7 @@ impl Change {
     /// Discards a write attempt and turns its cells into garbage.
     pub(super) fn discard_attempt(
         &mut self,
-        state: &mut LedgerState,
+        state: &mut RegistryState,
         sequence: u64,
         attempt: Attempt,
     ) {
@@ -173,7 +173,7 @@ impl Change {
     }
 
     /// Deletes a garbage row after the space of its cells was freed.
-    pub(super) fn forget(&mut self, state: &mut LedgerState, row: &GarbageRow) {
+    pub(super) fn forget(&mut self, state: &mut RegistryState, row: &GarbageRow) {
         let existing = self.shards.get(&(row.blob, row.shard));
         let existing = existing.and_then(Option::as_ref);
         if existing.is_some_and(|existing| existing.sequence == row.sequence) {
@@ -184,13 +184,13 @@ impl Change {
     }
 
     /// Deletes the row of a segment whose file was deleted.
-    pub(super) fn forget_segment(&mut self, state: &mut LedgerState, segment: u32) {
+    pub(super) fn forget_segment(&mut self, state: &mut RegistryState, segment: u32) {
         state.usage.remove_segment(segment);
         self.batch.delete_segment(segment);
     }
 
     /// Adds all changed rows to the batch.
-    pub(super) fn finish(&mut self, state: &mut LedgerState) {
+    pub(super) fn finish(&mut self, state: &mut RegistryState) {
         state.live_bytes.store(&mut self.batch);
         for key in &self.changed {
             match self.shards.get(key).and_then(Option::as_ref) {
@@ -211,7 +211,7 @@ impl Change {
         self.batch
     }
 
-    fn put(&mut self, state: &mut LedgerState, blob: BlobId, shard: u8, row: Option<ShardRow>) {
+    fn put(&mut self, state: &mut RegistryState, blob: BlobId, shard: u8, row: Option<ShardRow>) {
         let old = self
             .shards
             .get(&(blob, shard))
@@ -221,14 +221,14 @@ impl Change {
         self.changed.insert((blob, shard));
     }
 
-    fn mark_garbage(&mut self, state: &mut LedgerState, row: &GarbageRow) {
+    fn mark_garbage(&mut self, state: &mut RegistryState, row: &GarbageRow) {
         state.usage.move_to_garbage(row);
         self.batch.put_garbage(row);
     }
 
     /// Stops tracking the cells of a write attempt as uncommitted, so that the indexed offset of their
     /// segments can advance past them.
-    fn end_attempt(&mut self, state: &mut LedgerState, sequence: u64, cells: &[CellLocation]) {
+    fn end_attempt(&mut self, state: &mut RegistryState, sequence: u64, cells: &[CellLocation]) {
         state.usage.remove_uncommitted(sequence, cells);
         self.segments.extend(cells.iter().map(|cell| cell.segment));
     }
