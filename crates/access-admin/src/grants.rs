@@ -40,8 +40,8 @@ pub use edit::StoredChange;
 pub use error::{Field, GrantError};
 pub use holder::Holder;
 pub use model::{
-    Access, Creation, Grant, GrantSpec, Granted, NewKey, OtherAccess, Person, PersonKind, Place,
-    Revoked, Right, Scope, Source,
+    Access, BucketFolder, Creation, Grant, GrantSpec, Granted, NewKey, OtherAccess, Person,
+    PersonKind, Revoked, Right, Scope, Source,
 };
 pub use name::check_name;
 
@@ -92,7 +92,7 @@ impl Grants {
     }
 
     /// Records whether a provisioning file has a grant, so that its revocation can warn of the file.
-    pub fn set_provisioned(&self, who: &Person, place: &Place, is_provisioned: bool) {
+    pub fn set_provisioned(&self, who: &Person, place: &BucketFolder, is_provisioned: bool) {
         let entry = (who.arn.clone(), place.to_string());
         let mut provisioned = self.provisioned.lock();
         if is_provisioned {

@@ -22,7 +22,7 @@ pub struct Channel {
     name: String,
     transport: Replaceable<Transport>,
     /// State of a webhook to Alertmanager, which outlasts a replacement of the transport.
-    history: Arc<Mutex<alertmanager::History>>,
+    earlier: Arc<Mutex<alertmanager::EarlierResults>>,
 }
 
 /// Value that clones share, and that is replaced when its secret files were read again.
@@ -42,7 +42,7 @@ impl Channel {
         Self {
             name: "mail".to_owned(),
             transport: replaceable(Transport::Mail(mailer)),
-            history: Arc::default(),
+            earlier: Arc::default(),
         }
     }
 
@@ -50,7 +50,7 @@ impl Channel {
         Self {
             name: format!("webhook {name}"),
             transport: replaceable(Transport::Webhook(webhook)),
-            history: Arc::default(),
+            earlier: Arc::default(),
         }
     }
 
@@ -103,7 +103,7 @@ impl Channel {
                 Transport::Mail(mailer) => mailer.send(notice).await,
                 Transport::Webhook(webhook) => {
                     let endpoint = &webhook.endpoint;
-                    endpoint.in_time(webhook.send(notice, &self.history)).await
+                    endpoint.in_time(webhook.send(notice, &self.earlier)).await
                 }
             }
         })

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::endpoint::Endpoint;
 use crate::text::{self, Escape};
 use crate::{Alert, Change, Notice, SendError, Severity, encoded_words};
-use alertmanager::History;
+use alertmanager::EarlierResults;
 
 /// Length from which Slack splits a message into several, which would break its code block.
 const SLACK_LEN_MAX: usize = 3_900;
@@ -45,11 +45,11 @@ impl Webhook {
         format!("{} at {}", self.format.name(), self.endpoint.server)
     }
 
-    /// Sends a notice. Only the format `alertmanager` uses `history`.
+    /// Sends a notice. Only the format `alertmanager` uses `earlier`.
     pub(crate) async fn send(
         &self,
         notice: &Notice,
-        history: &Mutex<History>,
+        earlier: &Mutex<EarlierResults>,
     ) -> Result<(), SendError> {
         let endpoint = &self.endpoint;
         let (request, body) = match self.format {
@@ -58,7 +58,7 @@ impl Webhook {
             WebhookFormat::Discord => post_json(&discord(notice)),
             WebhookFormat::Json => post_json(&plain_json(notice)),
             WebhookFormat::Alertmanager => {
-                return alertmanager::send(endpoint, history, notice).await;
+                return alertmanager::send(endpoint, earlier, notice).await;
             }
         };
         endpoint.call(request, body.into()).await.map(drop)

@@ -114,7 +114,7 @@ pub struct Conversions {
 /// Pools that blobs are converted to, by storage class.
 pub struct Destinations<'a> {
     layout: &'a Layout,
-    /// One group of each class's pool. New blobs go to the groups that are not crowded, and these are all spread
+    /// One group of each class's pool. New blobs go to the groups that are not poorly spread, and these are all spread
     /// equally well.
     groups: BTreeMap<StorageClass, PlacementGroupId>,
     /// Whether the blobs of retiring groups are due also within the pool of their class.
@@ -127,7 +127,7 @@ impl<'a> Destinations<'a> {
         let groups = StorageClass::ALL.into_iter().filter_map(|class| {
             let pool = layout.pool_of(class);
             let mut groups = layout.active_groups(pool).iter();
-            let group = groups.find(|group| !layout.is_crowded(**group))?;
+            let group = groups.find(|group| !layout.is_poorly_spread(**group))?;
             is_wanted(pool).then_some((class, *group))
         });
         Self {

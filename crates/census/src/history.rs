@@ -68,7 +68,7 @@ pub struct PlaceRecord {
     pub mark: Option<String>,
     /// Promotion for which the store has taken the place over.
     pub promoted_ms: u64,
-    /// History for which the store has left a note to its twin in the place.
+    /// History for which the store has left a note to its clone in the place.
     pub noted_ms: u64,
     /// Time of the newest mark of its original that the store has seen while it was quiet; 0 if there was none.
     pub original_ms: u64,

@@ -166,7 +166,7 @@ pub fn lacks_groups(layout: &Layout, pool: &Pool, present: &[DiskId]) -> bool {
 }
 
 /// Returns the members of the groups that a pool lacks: those up to the usual number, and those that give unused
-/// disks their share, up to `most_count`. Crowded and filled groups do not count, because they get no new blobs.
+/// disks their share, up to `most_count`. Poorly spread and filled groups do not count, because they get no new blobs.
 pub(crate) fn extension(
     layout: &Layout,
     pool: &Pool,
@@ -183,8 +183,8 @@ pub(crate) fn extension(
     let mut needed = usual_count(pool, present.len()).saturating_sub(existing.len());
     let salt = layout.filled_count(pool.id) as u64;
     let mut planned = plan_with_salt(pool.profile, &candidates, room.min(MAX_GROUPS), salt)?;
-    // A crowded group leaves its disks unused, so planning such groups would never end.
-    planned.retain(|group| !layout.would_be_crowded(pool.id, group));
+    // A poorly spread group leaves its disks unused, so planning such groups would never end.
+    planned.retain(|group| !layout.would_be_poorly_spread(pool.id, group));
     for (count, group) in (1..).zip(&planned) {
         for disk in group {
             if let Some(lacking @ 1..) = lacking.get_mut(disk) {
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn disks_of_crowded_groups_get_new_groups_unless_those_are_crowded_too() {
+    fn disks_of_poorly_spread_groups_get_new_groups_unless_those_are_poorly_spread_too() {
         // Disks 1 to 3 form a group on node 1. Disks 4 to 6 form a group with a node each.
         let mut topology = layout(&[1 << 40; 6]).topology().clone();
         for (id, disk) in (1..).zip(topology.disks.iter_mut().skip(2)) {

@@ -53,8 +53,8 @@ fn surplus_of(
     // Each pass lets disks keep one group less, until enough groups are found.
     for least in (0..=GROUPS_PER_DISK).rev() {
         kept.retain(|group| {
-            // A crowded group gets no new blobs, so no disk needs it.
-            let members = if layout.is_crowded(group.id) {
+            // A poorly spread group gets no new blobs, so no disk needs it.
+            let members = if layout.is_poorly_spread(group.id) {
                 &[]
             } else {
                 group.members.as_slice()

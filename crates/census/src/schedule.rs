@@ -298,7 +298,7 @@ mod tests {
         assert_eq!(start(&[], &waiting), urgent[..16]);
         assert_eq!(start(&calm, &waiting), urgent[..16]);
         assert_eq!(start(&urgent[..16], &waiting), []);
-        let crowded = [jobs(16, 1, Urgency::Whole), calm].concat();
-        assert_eq!(start(&crowded, &waiting), urgent[..16]);
+        let busy = [jobs(16, 1, Urgency::Whole), calm].concat();
+        assert_eq!(start(&busy, &waiting), urgent[..16]);
     }
 }

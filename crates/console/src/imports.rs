@@ -8,7 +8,7 @@ use cairn_import::control::{Action, ChangeRequest, ImportStatus, Imports, Status
 use cairn_import::{Pass, Phase, Skip, Tally};
 
 use crate::cluster::labels;
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::text::imports as words;
 use crate::{Command, Context, Link, PageError, Response, Route, format, routes};
 
@@ -125,7 +125,7 @@ async fn list(context: &Context) -> Result<Response, PageError> {
     let page = ListPage {
         imports: imports.buckets,
     };
-    Layout::new(Place::Imports, words::title())
+    Layout::new(MenuItem::Imports, words::title())
         .render(context, &page)
         .await
 }
@@ -139,7 +139,7 @@ async fn show(context: &Context) -> Result<Response, PageError> {
         .buckets
         .first()
         .ok_or_else(|| PageError::not_found(words::unknown()))?;
-    Layout::new(Place::Imports, words::heading(&status.bucket))
+    Layout::new(MenuItem::Imports, words::heading(&status.bucket))
         .render(context, &ImportPage { context, status })
         .await
 }

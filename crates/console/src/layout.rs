@@ -18,7 +18,7 @@ const THEME_COOKIE: &str = "cairn-theme";
 
 /// Entry of the main navigation that a page belongs to.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum MenuItem {
     Buckets,
     People,
     MyKeys,
@@ -45,15 +45,15 @@ pub(crate) enum BucketTab {
 type Menu<T> = &'static [(T, &'static str, &'static str, &'static str)];
 
 #[rustfmt::skip]
-const PLACES: Menu<Place> = &[
-    (Place::Buckets, "", "bucket", text::layout::buckets()),
-    (Place::People, "people", "users", text::layout::people()),
-    (Place::MyKeys, "my-keys", "key", text::layout::my_keys()),
-    (Place::Health, "cluster", "health", text::layout::health()),
-    (Place::Nodes, "nodes", "server", text::layout::nodes()),
-    (Place::Activity, "activity", "activity", text::layout::activity()),
-    (Place::Backups, "backups", "archive", text::backup::title()),
-    (Place::Imports, "imports", "download", text::imports::title()),
+const MENU_ITEMS: Menu<MenuItem> = &[
+    (MenuItem::Buckets, "", "bucket", text::layout::buckets()),
+    (MenuItem::People, "people", "users", text::layout::people()),
+    (MenuItem::MyKeys, "my-keys", "key", text::layout::my_keys()),
+    (MenuItem::Health, "cluster", "health", text::layout::health()),
+    (MenuItem::Nodes, "nodes", "server", text::layout::nodes()),
+    (MenuItem::Activity, "activity", "activity", text::layout::activity()),
+    (MenuItem::Backups, "backups", "archive", text::backup::title()),
+    (MenuItem::Imports, "imports", "download", text::imports::title()),
 ];
 
 #[rustfmt::skip]
@@ -67,16 +67,16 @@ const TABS: Menu<BucketTab> = &[
 
 /// Title, status and position of a page.
 pub(crate) struct Layout {
-    place: Place,
+    item: MenuItem,
     bucket: Option<(BucketName, BucketTab)>,
     title: String,
     status: StatusCode,
 }
 
 impl Layout {
-    pub(crate) fn new(place: Place, title: impl Display) -> Self {
+    pub(crate) fn new(item: MenuItem, title: impl Display) -> Self {
         Self {
-            place,
+            item,
             bucket: None,
             title: format::name(title),
             status: StatusCode::OK,
@@ -87,7 +87,7 @@ impl Layout {
     pub(crate) fn bucket(bucket: &BucketName, tab: BucketTab, title: impl Display) -> Self {
         Self {
             bucket: Some((bucket.clone(), tab)),
-            ..Self::new(Place::Buckets, title)
+            ..Self::new(MenuItem::Buckets, title)
         }
     }
 
@@ -138,15 +138,15 @@ impl Layout {
 
     async fn places(&self, context: &Context) -> Vec<Entry> {
         let mut entries = Vec::new();
-        for &(place, route, icon, label) in PLACES {
-            let is_current = place == self.place;
-            let (icon, label) = match place {
-                Place::Nodes if context.services().admin.monitor.server().is_some() => {
+        for &(item, route, icon, label) in MENU_ITEMS {
+            let is_current = item == self.item;
+            let (icon, label) = match item {
+                MenuItem::Nodes if context.services().admin.monitor.server().is_some() => {
                     ("disk", text::nodes::disks())
                 }
                 _ => (icon, label),
             };
-            if is_current || place.is_offered(context).await {
+            if is_current || item.is_offered(context).await {
                 entries.push(Entry {
                     link: Link::to(route),
                     icon,
@@ -177,7 +177,7 @@ impl Layout {
     }
 }
 
-impl Place {
+impl MenuItem {
     async fn is_offered(self, context: &Context) -> bool {
         match self {
             Self::Buckets | Self::Elsewhere => true,

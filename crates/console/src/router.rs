@@ -17,7 +17,7 @@ use hyper::body::Incoming;
 use subtle::ConstantTimeEq;
 use tokio::time::timeout;
 
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::objects::Archive;
 use crate::route::{Audience, Handler};
 use crate::{
@@ -205,7 +205,7 @@ async fn report(context: &Context, error: &PageError) -> Response {
             restore: backups::offer(context, context.query("bucket"), "")
                 .filter(|_| error.code() == "NoSuchBucket"),
         };
-        let page = Layout::new(Place::Elsewhere, title)
+        let page = Layout::new(MenuItem::Elsewhere, title)
             .render(context, &page)
             .await;
         page.unwrap_or_else(|_| response::plain(status, error))

@@ -1,7 +1,7 @@
 //! Sessions: sealed cookies that name an access key. Each request looks the key up again, so a session ends with
 //! its key, user, role or provider.
 
-mod marks;
+mod revocations;
 mod sign_outs;
 
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::cookie::Cookie;
 use crate::error::in_time;
 use crate::seal::{mac, random_token};
 use crate::{Context, PageError, Response, text};
-use marks::Mark;
+use revocations::Revocation;
 pub(crate) use sign_outs::SignOuts;
 
 pub(crate) const COOKIE: Cookie = Cookie {
@@ -36,7 +36,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_mins(1);
 /// Tolerated difference between the clocks of gateways, as for signatures.
 const CLOCK_GRACE: Duration = Duration::from_mins(15);
 
-/// Maximum length of a sealed ticket. Browsers drop cookies of more than 4,096 bytes.
+/// Maximum length of the sealed claims. Browsers drop cookies of more than 4,096 bytes.
 const SEALED_LEN_MAX: usize = 4_000;
 
 /// Access key of a session, without its secret.
@@ -66,7 +66,7 @@ impl SessionKey {
 
 /// Content of the cookie.
 #[derive(Clone, Serialize, Deserialize)]
-struct Ticket {
+struct Claims {
     id: String,
     key: SessionKey,
     /// Ends the session when the key gets another secret or holder.
@@ -75,7 +75,7 @@ struct Ticket {
     renewed_ms: u64,
 }
 
-impl Ticket {
+impl Claims {
     fn is_current(&self, now: Timestamp) -> bool {
         let end_ms =
             (self.started_ms + millis(SESSION_TIMEOUT)).min(self.renewed_ms + millis(IDLE_TIMEOUT));
@@ -83,7 +83,7 @@ impl Ticket {
     }
 
     fn seal(&self, context: &Context) -> String {
-        let json = serde_json::to_vec(self).expect("a ticket has no maps");
+        let json = serde_json::to_vec(self).expect("the claims have no maps");
         context.state().sealer.seal(&purpose(context), json)
     }
 
@@ -100,8 +100,8 @@ impl Ticket {
 pub(crate) struct Session {
     pub(crate) signer: Arc<Signer>,
     pub(crate) csrf: String,
-    ticket: Ticket,
-    /// `false` if the latest sign-outs were unavailable. A renewed cookie could then outlive its mark.
+    claims: Claims,
+    /// `false` if the latest sign-outs were unavailable. A renewed cookie could then outlive its revocation.
     is_renewable: bool,
 }
 
@@ -110,14 +110,14 @@ impl Session {
     pub(crate) fn start(context: &Context, key: SessionKey, signer: Arc<Signer>) -> Self {
         let id = random_token();
         let now_ms = context.now().as_millis();
-        let ticket = Ticket {
+        let claims = Claims {
             proof: proof(&id, &signer),
             id,
             key,
             started_ms: now_ms,
             renewed_ms: now_ms,
         };
-        Self::new(ticket, signer)
+        Self::new(claims, signer)
     }
 
     /// Gives the browser its first cookie.
@@ -126,7 +126,7 @@ impl Session {
         context: &Context,
         response: &mut Response,
     ) -> Result<(), PageError> {
-        let sealed = self.ticket.seal(context);
+        let sealed = self.claims.seal(context);
         if sealed.len() > SEALED_LEN_MAX {
             return Err(PageError::invalid(text::sign_in::too_large()));
         }
@@ -139,12 +139,12 @@ impl Session {
         context
             .state()
             .sign_outs
-            .add(self.mark(context.now()))
+            .add(self.revocation(context.now()))
             .await
     }
 
     pub(crate) const fn key(&self) -> &SessionKey {
-        &self.ticket.key
+        &self.claims.key
     }
 
     pub(crate) fn person_name(&self) -> &str {
@@ -157,17 +157,17 @@ impl Session {
         }
     }
 
-    fn new(ticket: Ticket, signer: Arc<Signer>) -> Self {
+    fn new(claims: Claims, signer: Arc<Signer>) -> Self {
         Self {
             signer,
-            csrf: hex::encode(mac(&ticket.id, "csrf")),
-            ticket,
+            csrf: hex::encode(mac(&claims.id, "csrf")),
+            claims,
             is_renewable: true,
         }
     }
 
-    /// Returns the mark of a sign-out at the time `now`.
-    fn mark(&self, now: Timestamp) -> Mark {
+    /// Returns the revocation of a sign-out at the time `now`.
+    fn revocation(&self, now: Timestamp) -> Revocation {
         let identity = &self.signer.credential.identity;
         let account = if identity.is_root {
             ""
@@ -179,9 +179,9 @@ impl Session {
             .federation()
             .map_or(identity.arn(), |origin| &origin.subject);
         let expires = now.plus_millis(millis(IDLE_TIMEOUT + 2 * CLOCK_GRACE));
-        Mark::new(
-            [account, person, &self.ticket.id],
-            self.ticket.started_ms,
+        Revocation::new(
+            [account, person, &self.claims.id],
+            self.claims.started_ms,
             expires,
         )
     }
@@ -189,16 +189,16 @@ impl Session {
 
 /// Verifies the session of a request. The error has the status 401 if there is none.
 pub(crate) async fn resume(context: &Context) -> Result<Session, PageError> {
-    let ticket = Ticket::open(context).filter(|ticket| ticket.is_current(context.now()));
-    let ticket = ticket.ok_or_else(PageError::signed_out)?;
+    let claims = Claims::open(context).filter(|claims| claims.is_current(context.now()));
+    let claims = claims.ok_or_else(PageError::signed_out)?;
     let is_same = |signer: &Arc<Signer>| {
-        proof(&ticket.id, signer)
+        proof(&claims.id, signer)
             .as_bytes()
-            .ct_eq(ticket.proof.as_bytes())
+            .ct_eq(claims.proof.as_bytes())
             .into()
     };
-    let signer = ticket.key.signer(context).await?.filter(is_same);
-    let mut session = Session::new(ticket, signer.ok_or_else(PageError::signed_out)?);
+    let signer = claims.key.signer(context).await?.filter(is_same);
+    let mut session = Session::new(claims, signer.ok_or_else(PageError::signed_out)?);
     let sign_outs = &context.state().sign_outs;
     // Operators need their pages most while the metadata is unavailable. Changes wait for the latest sign-outs.
     if session.signer.credential.identity.is_root
@@ -208,7 +208,7 @@ pub(crate) async fn resume(context: &Context) -> Result<Session, PageError> {
     } else {
         sign_outs.refresh().await?;
     }
-    if sign_outs.covers(&session.mark(context.now())) {
+    if sign_outs.covers(&session.revocation(context.now())) {
         return Err(PageError::signed_out());
     }
     Ok(session)
@@ -219,19 +219,19 @@ pub(crate) async fn resume(context: &Context) -> Result<Session, PageError> {
 pub(crate) fn renew(context: &Context, response: &mut Response) {
     let renewed_ms = context.now().as_millis();
     if let Some(Session {
-        ticket,
+        claims,
         is_renewable: true,
         ..
     }) = &context.session
-        && renewed_ms >= ticket.renewed_ms + millis(RENEWAL_INTERVAL)
+        && renewed_ms >= claims.renewed_ms + millis(RENEWAL_INTERVAL)
         && !context.is_refresh()
         && !response.status().is_redirection()
     {
-        let ticket = Ticket {
+        let claims = Claims {
             renewed_ms,
-            ..ticket.clone()
+            ..claims.clone()
         };
-        COOKIE.set(context, response, &ticket.seal(context));
+        COOKIE.set(context, response, &claims.seal(context));
     }
 }
 
@@ -252,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ticket_ends_after_30_idle_minutes_and_after_12_hours() {
+    fn session_ends_after_30_idle_minutes_and_after_12_hours() {
         let cases = [
             (0, 29, true),
             (0, 30, false),
@@ -263,7 +263,7 @@ mod tests {
             (20, 4, false),
         ];
         for (renewed_minute, minute, is_current) in cases {
-            let ticket = Ticket {
+            let claims = Claims {
                 id: String::new(),
                 key: SessionKey::permanent("key"),
                 proof: String::new(),
@@ -271,7 +271,7 @@ mod tests {
                 renewed_ms: renewed_minute * 60_000,
             };
             assert_eq!(
-                ticket.is_current(Timestamp::from_millis(minute * 60_000)),
+                claims.is_current(Timestamp::from_millis(minute * 60_000)),
                 is_current,
                 "{minute}"
             );

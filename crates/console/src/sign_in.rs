@@ -14,7 +14,7 @@ use subtle::ConstantTimeEq;
 
 use crate::cookie::Cookie;
 use crate::error::in_time;
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::seal::random_token;
 use crate::session::{self, Session, SessionKey};
 use crate::{Context, Link, PageError, Response, Route, response, routes, text};
@@ -114,7 +114,7 @@ async fn page(context: &Context) -> Result<Response, PageError> {
         },
         is_unencrypted: !context.console_url.is_secure() && !is_local,
     };
-    let layout = Layout::new(Place::Elsewhere, text::sign_in::title());
+    let layout = Layout::new(MenuItem::Elsewhere, text::sign_in::title());
     let mut response = layout.render(context, &page).await?;
     FORM_COOKIE.set(context, &mut response, context.csrf());
     Ok(response)

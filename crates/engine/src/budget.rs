@@ -12,7 +12,7 @@ use cairn_runtime::metrics::Gauge;
 use cairn_runtime::phases::{self, Phase};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-pub(crate) use reads::{GrantedRead, Lane, ReadBudget, Shares, Turn};
+pub(crate) use reads::{GrantedRead, InFlightLimit, ReadBudget, Shares, Turn};
 pub(crate) use tally::Counted;
 
 /// Bytes per permit of the semaphore. A reservation has at most 2³² permits, so with one byte per permit it

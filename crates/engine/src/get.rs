@@ -414,7 +414,7 @@ impl RangeReader {
         let (mut sender, result) = oneshot::channel();
         let shared = Arc::clone(&self.shared);
         let len = stripe.len();
-        let (memory, lane) = granted.map(|read| (read.memory, read.lane)).unzip();
+        let (memory, limit) = granted.map(|read| (read.memory, read.limit)).unzip();
         let in_flight = memory
             .is_some()
             .then(|| shared.stripe_budget.reads().add_read(len));
@@ -425,7 +425,7 @@ impl RangeReader {
                 result = Box::pin(stripe.run_or_defer(&shared, memory, time)) => result,
                 () = sender.closed() => return,
             };
-            drop((lane, in_flight));
+            drop((limit, in_flight));
             // Sending fails if the download was dropped.
             let _ = sender.send(result.map(|output| (output, timer_now() - start)));
         };

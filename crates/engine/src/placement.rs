@@ -115,7 +115,7 @@ impl DiskStates for cairn_client::ShardClient {
 /// all making the same choice. `draw` returns a random index below its argument.
 ///
 /// If no group has a write quorum of live members, the result is a fallback group over live disks, or the
-/// groups to create. If too few nodes are live for that, crowded groups become candidates too.
+/// groups to create. If too few nodes are live for that, poorly spread groups become candidates too.
 ///
 /// Fallback groups have disks of the default class. If those are not live on two nodes, a pool on another class of
 /// disks goes on while a group has the write quorum of its profile.

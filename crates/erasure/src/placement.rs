@@ -10,7 +10,7 @@ use cairn_types::id::{DiskId, NodeId};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 pub use choice::{Protection, fitting_profile};
-pub use spread::{Crowding, FailureDomains};
+pub use spread::{Concentration, FailureDomains};
 
 /// Disk that may become a member of placement groups.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -168,7 +168,7 @@ struct Limits([usize; 3]);
 impl Limits {
     /// Computes the limits. A group survives the loss of a failure domain that holds at most `m` of its
     /// members. So the limit is `m` on each level (node, host, zone) that has enough domains and disks to
-    /// meet it. Other levels have no limit, because an unattainable limit would only crowd the members into
+    /// meet it. Other levels have no limit, because an unattainable limit would only concentrate the members into
     /// fewer hosts or nodes.
     fn new(profile: Profile, sizes: &[BTreeMap<&Domain, usize>; 3]) -> Self {
         Self(sizes.each_ref().map(|level| {
@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn zone_that_cannot_be_survived_does_not_crowd_nodes() {
+    fn zone_that_cannot_be_survived_does_not_concentrate_nodes() {
         let mut disks: Vec<Candidate> = (0..6).map(|number| disk(number, 1, "a/")).collect();
         disks.extend((2..=6).map(|node| disk(u128::from(node) * 10, node, "b/")));
         let groups = plan(profile("4+2"), &disks, 20).unwrap();

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use cairn_feed::Handler;
 use cairn_request_log::{
-    AccessLogConfig, AccessLogs, AuditLog, BucketLog, EmptyLog, Recorder, RequestRecord,
-    RunningRequest, Ticket, Usage, UsageNames,
+    AccessLogConfig, AccessLogs, AuditLog, BucketLog, EmptyLog, Recorder, Registration,
+    RequestRecord, RunningRequest, Usage, UsageNames,
 };
 use cairn_runtime::phases::{Phase, Stopwatch};
 use cairn_runtime::{Mutex, SharedClock, Tasks};
@@ -47,7 +47,7 @@ pub(crate) struct Recording {
     logs: Arc<RequestLogs>,
     facts: Mutex<RequestFacts>,
     stopwatch: Stopwatch,
-    ticket: Ticket,
+    registration: Registration,
 }
 
 impl Gateway {
@@ -136,7 +136,7 @@ impl Recording {
             logs: Arc::clone(logs),
             facts: Mutex::new(facts),
             stopwatch: Stopwatch::start(Arc::clone(&logs.clock), started),
-            ticket: logs.recorder.begin(Weak::<Self>::clone(recording), started),
+            registration: logs.recorder.begin(Weak::<Self>::clone(recording), started),
         })
     }
 
@@ -208,7 +208,11 @@ impl Drop for Recording {
         let logs = &self.logs;
         let recorder = &logs.recorder;
         let (mut facts, now) = self.timed_facts();
-        recorder.end(&self.ticket, now, facts.usage(facts.user().as_deref()));
+        recorder.end(
+            &self.registration,
+            now,
+            facts.usage(facts.user().as_deref()),
+        );
         let bucket = facts.logged_bucket();
         let source = facts.logged_copy_source();
         let is_recorded =

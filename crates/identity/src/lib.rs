@@ -47,6 +47,6 @@ pub use service::{
     EndedGrants, IdentityConfig, IdentityService, IssuedSession, SessionSource, SessionSubject,
     Signer,
 };
-pub use token::{FederatedOrigin, SessionDetails};
+pub use token::{FederatedProvenance, SessionDetails};
 pub use topic::{PushEndpoint, Topic};
 pub use transaction::Transaction;

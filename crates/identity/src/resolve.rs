@@ -291,14 +291,19 @@ impl<'a> Resolver<'a> {
 }
 
 fn web_identity(account: &AccountNumber, token: &Token) -> Option<WebIdentity> {
-    let origin = token
-        .origin
+    let provenance = token
+        .provenance
         .federation
         .as_ref()
         .filter(|_| token.is_login)?;
-    let provider = match origin.provider.as_str() {
+    let provider = match provenance.provider.as_str() {
         "ldap" => Provider::Ldap,
-        _ => Provider::Oidc(Arn::new(account, ArnKind::OidcProvider, "/", &origin.name)),
+        _ => Provider::Oidc(Arn::new(
+            account,
+            ArnKind::OidcProvider,
+            "/",
+            &provenance.name,
+        )),
     };
     Some(WebIdentity {
         provider,

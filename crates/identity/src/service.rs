@@ -6,7 +6,7 @@ mod ended_grants;
 mod grants;
 mod last_use;
 mod lookup;
-mod origin;
+mod provenance;
 mod sessions;
 mod signer;
 mod topics;

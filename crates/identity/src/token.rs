@@ -46,7 +46,7 @@ pub struct SessionDetails {
 /// User of an identity provider whose login began a chain of sessions. `Debug` omits the subject.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[prost(skip_debug)]
-pub struct FederatedOrigin {
+pub struct FederatedProvenance {
     /// Id of a stored provider, or one of `IdentityConfig::configured_providers`, where `ldap` is the LDAP server.
     #[prost(string, tag = "1")]
     pub provider: String,
@@ -65,7 +65,7 @@ pub(crate) struct Token {
     #[prost(string, tag = "1")]
     pub(crate) secret: String,
     #[prost(message, required, tag = "2")]
-    pub(crate) origin: Origin,
+    pub(crate) provenance: Provenance,
     #[prost(message, required, tag = "3")]
     pub(crate) details: SessionDetails,
     #[prost(uint64, tag = "4")]
@@ -82,11 +82,11 @@ pub(crate) struct Token {
 
 /// Everything that a credential has come from, and ends with. It has either a key or a federation.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct Origin {
+pub(crate) struct Provenance {
     #[prost(message, optional, tag = "1")]
-    pub(crate) key: Option<KeyOrigin>,
+    pub(crate) key: Option<KeyProvenance>,
     #[prost(message, optional, tag = "2")]
-    pub(crate) federation: Option<FederatedOrigin>,
+    pub(crate) federation: Option<FederatedProvenance>,
     /// Distinct ids of the roles that were assumed. The last one is the role of the session.
     #[prost(string, repeated, tag = "3")]
     pub(crate) roles: Vec<String>,
@@ -95,7 +95,7 @@ pub(crate) struct Origin {
 /// Long-term access key. `Debug` omits the fingerprint.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[prost(skip_debug)]
-pub(crate) struct KeyOrigin {
+pub(crate) struct KeyProvenance {
     #[prost(string, tag = "1")]
     pub(crate) access_key: String,
     /// Id of the key's user; `None` for the cluster's root user.
@@ -157,13 +157,13 @@ impl fmt::Debug for SessionDetails {
     }
 }
 
-impl fmt::Debug for FederatedOrigin {
+impl fmt::Debug for FederatedProvenance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "user of provider {:?}", self.name)
     }
 }
 
-impl fmt::Debug for KeyOrigin {
+impl fmt::Debug for KeyProvenance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "access key {:?}", self.access_key)
     }

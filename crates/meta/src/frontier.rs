@@ -10,8 +10,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use cairn_runtime::Mutex;
 
+use crate::assumed_voters::AssumedVoters;
 use crate::leases::IdentityLeases;
-use crate::stand_ins::StandIns;
 use crate::state::SharedEffects;
 
 /// Progress of the groups of a cluster whose metadata nodes all run in this process. Each of them needs a clone.
@@ -21,7 +21,7 @@ pub struct Frontiers {
     /// Leases that any of the nodes has granted.
     pub(crate) leases: IdentityLeases,
     /// Absent voters for which all nodes assume responses.
-    pub stand_ins: StandIns,
+    pub assumed_voters: AssumedVoters,
 }
 
 /// Highest log index whose effects any replica of a group may show.

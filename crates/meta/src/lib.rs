@@ -48,7 +48,7 @@
 //! - `spacing` decides how soon a batch may follow one that is still in flight.
 //! - `node_heartbeats` sends the heartbeats of all groups on one timer.
 //! - `frontier` makes reads linearizable without messages, if all replicas run in one process.
-//! - `stand_ins` lets exactly half of the voters act for a group, if all replicas run in one
+//! - `assumed_voters` lets exactly half of the voters act for a group, if all replicas run in one
 //!   process.
 //!
 //! The disk:
@@ -76,6 +76,7 @@
 //! - `restore` rebuilds the metadata from a backup or from one replica, after the loss of a
 //!   majority.
 
+mod assumed_voters;
 mod backup;
 mod blocking;
 mod config;
@@ -107,12 +108,12 @@ mod service;
 mod skew;
 mod space;
 mod spacing;
-mod stand_ins;
 mod starter;
 mod state;
 mod upgrade;
 mod watermark;
 
+pub use assumed_voters::AssumedVoters;
 pub use backup::{
     BackupConfig, BackupError, BackupStore, DiskUpkeep, FileVersion, FileVersions, FrozenMetadata,
     LockSupport, UpkeepReport, VersionLock, VersionedFile,
@@ -135,7 +136,6 @@ pub use service::{
     ReplicationServer, ReportServer, ReportService, bootstrap,
 };
 pub use space::space_to_leave_free;
-pub use stand_ins::StandIns;
 
 #[cfg(test)]
 mod tests;

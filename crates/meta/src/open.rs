@@ -231,7 +231,12 @@ pub(crate) async fn open(
         started_without_cluster: recovered.label.cluster.is_none(),
         leases: shared.leases,
         dir: config.dir,
-        peers: Peers::new(config.dial, Arc::clone(&skew), shared.stand_ins, long_reads),
+        peers: Peers::new(
+            config.dial,
+            Arc::clone(&skew),
+            shared.assumed_voters,
+            long_reads,
+        ),
         clock,
         skew,
         pool,

@@ -28,7 +28,7 @@ pub use cairn_runtime::phases::{Phase, Phases};
 pub use record::{LOGGED_PARAMETERS, ObjectRecord, RequestRecord};
 pub use recorder::{
     BUSIEST_LEN_MAX, BUSIEST_WINDOW_MAX, Busiest, Busy, FailedRequest, FailureCause, InvalidStatus,
-    Recorder, RunningRequest, SUBSCRIBERS_MAX, SlowestDisk, StatusRange, Subscription, Ticket,
-    TooManySubscribers, TraceFilter, TracedRequest, Usage, UsageNames,
+    Recorder, Registration, RunningRequest, SUBSCRIBERS_MAX, SlowestDisk, StatusRange,
+    Subscription, TooManySubscribers, TraceFilter, TracedRequest, Usage, UsageNames,
 };
 pub use redact::redacted_headers;

@@ -1,6 +1,6 @@
 //! Recent requests of a process, in memory: a live trace, slow and failed requests, and the busiest callers.
 //!
-//! Every request calls `begin` and `end`, which take the lock of one thread's lane and normally allocate nothing. A
+//! Every request calls `begin` and `end`, which take the lock of one thread's partition and normally allocate nothing. A
 //! request becomes text only if it has failed or taken long, or while somebody subscribes.
 
 mod busiest;
@@ -36,7 +36,7 @@ pub use tally::Usage;
 pub use traced::{SlowestDisk, TracedRequest};
 
 /// Number of separately locked parts of the counts. Each thread uses one, so that threads seldom meet.
-const LANES: usize = 16;
+const PARTITIONS: usize = 16;
 
 /// Maximum number of running requests that are listed.
 const RUNNING_MAX: usize = 100;
@@ -53,19 +53,19 @@ struct SharedRecorder {
     /// Creation of the recorder, on the monotonic clock.
     created: Duration,
     slow_threshold: Duration,
-    lanes: [PaddedLane; LANES],
+    partitions: [PaddedPartition; PARTITIONS],
     subscribers: Arc<Subscribers>,
     slow: Mutex<SlowRequests>,
     failures: Mutex<RecentFailures>,
 }
 
-/// Lane that shares no cache line with another.
+/// Partition that shares no cache line with another.
 #[derive(Default)]
 #[repr(align(128))]
-struct PaddedLane(Mutex<Lane>);
+struct PaddedPartition(Mutex<Partition>);
 
 #[derive(Default)]
-struct Lane {
+struct Partition {
     running: RunningList,
     usage: RecentUsage,
 }
@@ -73,8 +73,8 @@ struct Lane {
 /// Place of a running request in a [`Recorder`], to be passed to `end` once.
 #[derive(Debug)]
 #[must_use = "the place stays taken until `end` is called"]
-pub struct Ticket {
-    lane: usize,
+pub struct Registration {
+    partition: usize,
     slot: usize,
 }
 
@@ -85,7 +85,7 @@ impl Recorder {
             created: clock.monotonic(),
             clock,
             slow_threshold,
-            lanes: Default::default(),
+            partitions: Default::default(),
             subscribers: Arc::default(),
             slow: Mutex::default(),
             failures: Mutex::default(),
@@ -93,18 +93,23 @@ impl Recorder {
     }
 
     /// Registers a request that has arrived at the monotonic time `started`.
-    pub fn begin(&self, request: Weak<dyn RunningRequest>, started: Duration) -> Ticket {
-        let lane = own_lane();
-        let slot = self.lane(lane).running.insert(request, started);
-        Ticket { lane, slot }
+    pub fn begin(&self, request: Weak<dyn RunningRequest>, started: Duration) -> Registration {
+        let partition = own_partition();
+        let slot = self.partition(partition).running.insert(request, started);
+        Registration { partition, slot }
     }
 
     /// Removes a request that has ended at the monotonic time `now`, and counts its usage if it has any.
-    pub fn end(&self, ticket: &Ticket, now: Duration, usage: Option<(UsageNames<'_>, Usage)>) {
-        let mut lane = self.lane(ticket.lane);
-        lane.running.remove(ticket.slot);
+    pub fn end(
+        &self,
+        registration: &Registration,
+        now: Duration,
+        usage: Option<(UsageNames<'_>, Usage)>,
+    ) {
+        let mut partition = self.partition(registration.partition);
+        partition.running.remove(registration.slot);
         if let Some((names, usage)) = usage {
-            lane.usage.add(now, &names, &usage);
+            partition.usage.add(now, &names, &usage);
         }
     }
 
@@ -197,8 +202,8 @@ impl Recorder {
         let now = shared.clock.monotonic();
         let start = busiest::window_start(now, window);
         let mut sums = UsageSums::default();
-        for lane in &shared.lanes {
-            lane.0.lock().usage.add_to(&mut sums, start);
+        for partition in &shared.partitions {
+            partition.0.lock().usage.add_to(&mut sums, start);
         }
         for request in self.running_for(ONGOING_USAGE_GRACE) {
             request.with_usage(&mut |names, usage| sums.add_request(names, usage));
@@ -222,15 +227,18 @@ impl Recorder {
         };
         // No result may be dropped under the lock: it could be the last reference, which calls `end`.
         let mut requests = Vec::new();
-        for lane in &self.0.lanes {
-            requests.extend(lane.0.lock().running.started_by(latest));
+        for partition in &self.0.partitions {
+            requests.extend(partition.0.lock().running.started_by(latest));
         }
         requests
     }
 
-    fn lane(&self, index: usize) -> MutexGuard<'_, Lane> {
-        let lane = self.0.lanes.get(index);
-        lane.expect("`own_lane` is below `LANES`").0.lock()
+    fn partition(&self, index: usize) -> MutexGuard<'_, Partition> {
+        let partition = self.0.partitions.get(index);
+        partition
+            .expect("`own_partition` is below `PARTITIONS`")
+            .0
+            .lock()
     }
 }
 
@@ -240,13 +248,13 @@ impl fmt::Debug for Recorder {
     }
 }
 
-/// Returns the lane of the calling thread.
-fn own_lane() -> usize {
+/// Returns the partition of the calling thread.
+fn own_partition() -> usize {
     static THREADS: AtomicUsize = AtomicUsize::new(0);
     thread_local! {
-        static LANE: usize = THREADS.fetch_add(1, Ordering::Relaxed) % LANES;
+        static PARTITION: usize = THREADS.fetch_add(1, Ordering::Relaxed) % PARTITIONS;
     }
-    LANE.with(|lane| *lane)
+    PARTITION.with(|partition| *partition)
 }
 
 #[cfg(test)]

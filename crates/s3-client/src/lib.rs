@@ -5,7 +5,7 @@
 //! client is a [`Transport`], which signs: HTTP to an [`Endpoint`], or the gateway of this process
 //! in the name of a caller.
 //!
-//! [`Bucket`] stores named objects under a prefix, and [`Volumes`] a stream of any length.
+//! [`Bucket`] stores named objects under a prefix, and [`ObjectSeries`] a stream of any length.
 //! [`ObjectCopy`] copies an object within a server, and [`Presigner`] lets a browser send a
 //! request.
 //!
@@ -41,7 +41,7 @@
 //! Work that takes several requests:
 //!
 //! - `bucket` stores named objects under one prefix, for backups and cold tiers.
-//! - `volumes` stores a stream of any length as a series of objects.
+//! - `series` stores a stream of any length as a series of objects.
 //! - `copy` copies an object within one server, whole or in parts.
 //! - `layout` divides an object into parts, within the limits of S3.
 
@@ -65,13 +65,13 @@ mod presign;
 mod request;
 mod response;
 mod retrieval;
+mod series;
 mod service;
 mod tags;
 #[cfg(test)]
 mod tests;
 mod transport;
 mod version;
-mod volumes;
 
 pub use acl::{Acl, Grant};
 pub use bucket::{Bucket, LockSettings, StoredRetention};
@@ -93,8 +93,8 @@ pub use object::Object;
 pub use presign::{PresignError, Presigner};
 pub use request::Request;
 pub use response::Response;
+pub use series::{ObjectSeries, SeriesReader, SeriesWriter};
 pub use service::BucketPage;
 pub use tags::Tags;
 pub use transport::Transport;
 pub use version::Version;
-pub use volumes::{VolumeReader, VolumeWriter, Volumes};

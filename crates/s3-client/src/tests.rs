@@ -1,4 +1,4 @@
-//! Tests of volumes and credentials against a server in memory.
+//! Tests of object series and credentials against a server in memory.
 
 mod client;
 mod server;
@@ -9,19 +9,19 @@ use std::time::Duration;
 use cairn_runtime::ManualClock;
 use cairn_types::time::Timestamp;
 
-use crate::{Credentials, Volumes, WebIdentity};
+use crate::{Credentials, ObjectSeries, WebIdentity};
 use server::Server;
 
-/// Returns a stream with parts of 4 bytes and volumes of 12.
-fn volumes(server: &Server) -> Volumes<'_> {
-    let mut volumes = Volumes::new(&server.bucket, "copy".to_owned());
-    volumes.part_len = 4;
-    volumes.volume_len = 12;
-    volumes
+/// Returns a stream with parts of 4 bytes and objects of 12.
+fn series(server: &Server) -> ObjectSeries<'_> {
+    let mut series = ObjectSeries::new(&server.bucket, "copy".to_owned());
+    series.part_len = 4;
+    series.object_len = 12;
+    series
 }
 
 async fn write(server: &Server, bytes: &[u8]) -> io::Result<u64> {
-    let mut writer = volumes(server).writer();
+    let mut writer = series(server).writer();
     for piece in bytes.chunks(7) {
         writer.write(piece).await?;
     }
@@ -29,7 +29,7 @@ async fn write(server: &Server, bytes: &[u8]) -> io::Result<u64> {
 }
 
 async fn read(server: &Server, len: u64) -> io::Result<Vec<u8>> {
-    let mut reader = volumes(server).reader(len);
+    let mut reader = series(server).reader(len);
     let mut all = Vec::new();
     while let Some(bytes) = reader.next().await? {
         all.extend(bytes);
@@ -47,7 +47,7 @@ async fn streams_of_all_lengths_are_stored_read_and_deleted_on_one_connection() 
         assert!(server.contents().objects.keys().eq(names), "{len}");
         assert_eq!(read(&server, len.into()).await.unwrap(), bytes);
         assert!(read(&server, u64::from(len) + 1).await.is_err());
-        volumes(&server).delete().await.unwrap();
+        series(&server).delete().await.unwrap();
         assert!(server.contents().objects.is_empty());
     }
     assert_eq!(server.contents().connections, 1);
@@ -57,9 +57,9 @@ async fn streams_of_all_lengths_are_stored_read_and_deleted_on_one_connection() 
 async fn deletion_of_an_unfinished_stream_aborts_only_its_own_upload() {
     let server = Server::start().await;
     server.bucket.create_upload("copy2").await.unwrap();
-    volumes(&server).writer().write(&[1; 30]).await.unwrap();
+    series(&server).writer().write(&[1; 30]).await.unwrap();
     assert!(server.contents().uploads.contains_key("copy.2"));
-    volumes(&server).delete().await.unwrap();
+    series(&server).delete().await.unwrap();
     assert!(server.contents().objects.is_empty());
     assert!(server.contents().uploads.keys().eq(["copy2"]));
 }

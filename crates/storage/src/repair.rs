@@ -22,7 +22,7 @@ use tokio::sync::Semaphore;
 
 use crate::shards::{FULL_SHARE, OutOfService, ShardSummary, ShardWriter, Shards, WriteError};
 use sources::Sources;
-pub(crate) use sources::{Place, Source};
+pub(crate) use sources::{DiskAccess, Source};
 
 /// Limits of the bytes that all rebuilds of a node hold in cells that are being read and decoded. Between them,
 /// rebuilds get a 128th of the machine's memory, and up to a tenth of it to have room for two batches.

@@ -2,7 +2,7 @@
 //!
 //! For each data group that this process leads, `follow` reads the keys that become due in the group's
 //! schedule, and `batch` decides about them page by page. A key that needs a transfer or has a long history
-//! is left in the schedule for one of the `lanes`, where a `job` handles it alone.
+//! is left in the schedule for one of the `queues`, where a `job` handles it alone.
 //!
 //! All progress is in the schedule: a key stays due until a decision about it is applied, and the group
 //! rejects decisions that are based on an old state. So the worker can stop at any point, and a deposed one
@@ -13,8 +13,8 @@ mod batch;
 mod follow;
 mod group;
 mod job;
-mod lanes;
 mod pacer;
+mod queues;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -32,7 +32,7 @@ use tokio::sync::Semaphore;
 use crate::IsResponsible;
 use crate::transfers::Transfers;
 use group::GroupWorker;
-use lanes::{Lane, TransferSlots};
+use queues::{TransferSlots, WorkKind};
 
 /// Maximum number of keys, and of actions, in one command. Requests of clients wait while a group applies a
 /// command, so this number bounds their additional latency. With 256, their p99 nearly doubles.
@@ -63,7 +63,7 @@ pub struct Lifecycle {
 /// Limits that the groups of a process share.
 struct ProcessLimits {
     requests: Semaphore,
-    slots: BTreeMap<Lane, TransferSlots>,
+    slots: BTreeMap<WorkKind, TransferSlots>,
 }
 
 impl Lifecycle {
@@ -72,8 +72,8 @@ impl Lifecycle {
         Box::pin(async move {
             let limits = ProcessLimits {
                 requests: Semaphore::new(pacer::REQUESTS_MAX),
-                slots: Lane::all()
-                    .map(|lane| (lane, TransferSlots::new()))
+                slots: WorkKind::all()
+                    .map(|kind| (kind, TransferSlots::new()))
                     .collect(),
             };
             let mut served = BTreeSet::new();
@@ -97,7 +97,9 @@ impl Lifecycle {
     /// Works for a group until another process is responsible. Returns the group.
     async fn serve(&self, group: GroupId, limits: &ProcessLimits) -> GroupId {
         let worker = GroupWorker::new(self, limits, group);
-        let lanes: Vec<_> = Lane::all().map(|lane| lanes::run(&worker, lane)).collect();
+        let queues: Vec<_> = WorkKind::all()
+            .map(|kind| queues::run(&worker, kind))
+            .collect();
         let deposed = async {
             while (self.is_responsible)(group) {
                 polling::beat(self.poll_interval()).await;
@@ -105,7 +107,7 @@ impl Lifecycle {
         };
         tokio::select! {
             () = Box::pin(follow::run(&worker)) => {}
-            _ = join_all(lanes) => {}
+            _ = join_all(queues) => {}
             () = deposed => {}
         }
         let labels = [("group", &*group.to_string())];

@@ -1,7 +1,7 @@
-//! Backups of everything: their place, an operator who requests them, and a witness of each committed point.
+//! Backups of everything: their place, an operator who requests them, and a recorder of each committed point.
 //!
 //! The place is a real directory that the nodes reach through a link. Retention deletes points while the run goes on,
-//! so the witness keeps the place as it was when each point appeared. The product replaces files and never changes
+//! so the recorder keeps the place as it was when each point appeared. The product replaces files and never changes
 //! them, so hard links are enough for that.
 
 use std::cell::RefCell;
@@ -30,7 +30,7 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 /// Longest time between two requests for a backup during the storm.
 const REQUEST_INTERVAL_MS: u64 = 6000;
 
-/// Witness of the points.
+/// Recorder of the points.
 #[derive(Default)]
 pub(crate) struct Backups {
     copies: RefCell<Vec<PlaceCopy>>,

@@ -20,8 +20,8 @@ use super::holder::PolicyUse;
 use super::model::Entry;
 use super::shared::{self, SharedGrant, SharedGrants};
 use super::{
-    Caller, Creation, Field, Grant, GrantError, Granted, Grants, Holder, Level, NewKey, Person,
-    Place, Revoked, Scope, check_name, held,
+    BucketFolder, Caller, Creation, Field, Grant, GrantError, Granted, Grants, Holder, Level,
+    NewKey, Person, Revoked, Scope, check_name, held,
 };
 
 /// Permissions for creating a user with a grant and a key.
@@ -56,7 +56,7 @@ impl Grants {
         &'a self,
         caller: &'a dyn Caller,
         who: &'a str,
-        place: &'a Place,
+        place: &'a BucketFolder,
         level: Level,
         creation: Creation,
     ) -> BoxFuture<'a, Result<Granted, GrantError>> {
@@ -119,7 +119,7 @@ impl Grants {
         &'a self,
         caller: &'a dyn Caller,
         who: &'a str,
-        place: &'a Place,
+        place: &'a BucketFolder,
         level: Level,
         creation: Creation,
     ) -> BoxFuture<'a, Result<StoredChange, GrantError>> {

@@ -126,7 +126,7 @@ fn entry_of(grant: &StoredGrant) -> Entry {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grants::Place;
+    use crate::grants::BucketFolder;
 
     #[test]
     fn grants_of_an_unfinished_upgrade_stay_in_a_policy_that_can_be_edited() {
@@ -145,7 +145,7 @@ mod tests {
         }
         assert!(permissions.grants.is_empty());
         assert_eq!(entries(&permissions), all);
-        let scope = Scope::Within(Place::new("photos", "a*${?}").unwrap());
+        let scope = Scope::Within(BucketFolder::new("photos", "a*${?}").unwrap());
         assert_eq!(take(&mut permissions, &scope), all[1..2]);
         assert_eq!(take(&mut permissions, &Scope::All).len(), 2);
         assert_eq!(permissions, Permissions::default());

@@ -30,15 +30,15 @@ impl GrantSpec {
     /// Returns the bucket and the folder.
     ///
     /// # Errors
-    /// See [`Place::new`].
-    pub fn place(&self) -> Result<Place, GrantError> {
-        Place::new(&self.bucket, &self.folder)
+    /// See [`BucketFolder::new`].
+    pub fn place(&self) -> Result<BucketFolder, GrantError> {
+        BucketFolder::new(&self.bucket, &self.folder)
     }
 }
 
 /// Bucket, or a folder in a bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct BucketFolder {
     /// Bucket, which need not exist.
     pub bucket: BucketName,
     /// Folder with its final slash; empty for the whole bucket.
@@ -51,9 +51,9 @@ pub enum Scope {
     /// All grants.
     All,
     /// Grants for this place, and for the folders within it.
-    Within(Place),
+    Within(BucketFolder),
     /// Grants for this place only.
-    Exactly(Place),
+    Exactly(BucketFolder),
 }
 
 /// Treatment of a user who gets a grant.
@@ -253,7 +253,7 @@ pub(super) struct Entry {
     pub(super) owner: Option<String>,
 }
 
-impl Place {
+impl BucketFolder {
     /// Checks the names, and adds the slash that keeps the folder `al` from covering `alice`.
     ///
     /// # Errors
@@ -279,7 +279,7 @@ impl Place {
 }
 
 impl Scope {
-    pub(super) const fn place(&self) -> Option<&Place> {
+    pub(super) const fn place(&self) -> Option<&BucketFolder> {
         match self {
             Self::All => None,
             Self::Within(place) | Self::Exactly(place) => Some(place),
@@ -376,7 +376,7 @@ impl Grant {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for BucketFolder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.bucket, self.folder)
     }

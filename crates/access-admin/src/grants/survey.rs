@@ -22,8 +22,8 @@ use super::model::Entry;
 use super::probe::{Probe, UsualConditions, is_folder};
 use super::shared::{self, SharedGrants};
 use super::{
-    Access, Caller, Field, Grant, GrantError, Grants, Holder, OtherAccess, Person, PersonKind,
-    Place, Right, Source, held, source,
+    Access, BucketFolder, Caller, Field, Grant, GrantError, Grants, Holder, OtherAccess, Person,
+    PersonKind, Right, Source, held, source,
 };
 
 /// Time after which a listing ends as incomplete. Whoever writes a policy can make each decision slow.
@@ -125,7 +125,7 @@ impl Grants {
         &self,
         caller: &dyn Caller,
         who: &Person,
-        place: Option<&Place>,
+        place: Option<&BucketFolder>,
     ) -> Access {
         let bucket = place.map(|place| &place.bucket);
         let folder = place.map_or("", |place| &place.folder);

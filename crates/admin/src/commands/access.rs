@@ -1,7 +1,7 @@
 //! `cairn admin grant`, `revoke` and `access`.
 
 use cairn_access_admin::grants::{
-    Access, Creation, GrantSpec, Granted, Operator, Place, Revoked, Scope,
+    Access, BucketFolder, Creation, GrantSpec, Granted, Operator, Revoked, Scope,
 };
 use cairn_admin_api::ChangeError;
 use serde::{Deserialize, Serialize};
@@ -60,7 +60,7 @@ pub(crate) async fn revoke(admin: &Admin, selection: Selection) -> Result<Revoke
         .user
         .ok_or_else(|| ChangeError::refused("user is missing"))?;
     let scope = match &selection.bucket {
-        Some(bucket) => Scope::Within(Place::new(bucket, &selection.path)?),
+        Some(bucket) => Scope::Within(BucketFolder::new(bucket, &selection.path)?),
         None => Scope::All,
     };
     let revoked = admin.access.grants.revoke(&Operator, &user, &scope).await?;
@@ -77,7 +77,7 @@ pub(crate) async fn list(admin: &Admin, selection: Selection) -> Result<Access, 
     let Some(bucket) = &selection.bucket else {
         return Ok(admin.access.grants.survey(&Operator, who, None, "").await?);
     };
-    let bucket = Place::new(bucket, "")?.bucket;
+    let bucket = BucketFolder::new(bucket, "")?.bucket;
     Ok(admin
         .access
         .grants

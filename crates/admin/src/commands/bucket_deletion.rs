@@ -9,7 +9,7 @@ mod pass;
 use std::time::Duration;
 
 use cairn_access_admin::buckets::bucket_name;
-use cairn_access_admin::grants::{Grant, Operator, Place, Right, Scope, Source};
+use cairn_access_admin::grants::{BucketFolder, Grant, Operator, Right, Scope, Source};
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::steps::{self, TimeLimit};
 use cairn_import::{Job, Phase};
@@ -312,7 +312,7 @@ async fn is_gone(admin: &Admin, name: &BucketName, id: BucketId) -> Result<bool,
 async fn remove_grants(admin: &Admin, bucket: BucketName, grants: &[Grant]) -> Vec<String> {
     let advice = format!("`cairn admin access` shows whether a grant for {bucket} is left");
     let folder = String::new();
-    let scope = Scope::Within(Place { bucket, folder });
+    let scope = Scope::Within(BucketFolder { bucket, folder });
     let mut people: Vec<_> = grants.iter().map(|grant| &grant.who).collect();
     people.dedup();
     let mut warnings = Vec::new();

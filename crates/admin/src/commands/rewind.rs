@@ -7,7 +7,7 @@
 mod bucket;
 mod caller;
 mod error;
-mod history;
+mod key_states;
 mod messages;
 mod restore;
 mod version;
@@ -23,7 +23,7 @@ use futures::future::{BoxFuture, join_all};
 use self::bucket::Bucket;
 pub use self::caller::{Caller, RequestTimeout};
 pub use self::error::RewindError;
-use self::history::History;
+use self::key_states::KeyStates;
 use self::messages::Upload;
 pub use self::messages::{Action, Change, Position, Rewind, Step, StepRequest, Totals};
 use self::version::Description;
@@ -113,7 +113,7 @@ pub(crate) async fn step_as_root(admin: &Admin, request: StepRequest) -> Result<
 
 /// Refuses a mistyped folder, and a time that would only empty the bucket.
 async fn check_plausible(bucket: &Bucket<'_>, rewind: &Rewind) -> Result<(), RewindError> {
-    let first = history::page(bucket, rewind, "").await?.histories;
+    let first = key_states::page(bucket, rewind, "").await?.states;
     if first.is_empty() {
         return Err(RewindError::refused(format!(
             "there is no folder {}/{} with any versions",
@@ -123,7 +123,7 @@ async fn check_plausible(bucket: &Bucket<'_>, rewind: &Rewind) -> Result<(), Rew
     let created_ms = bucket.check_versioning().await?.bucket.created.as_millis();
     // Imported versions and replicas can be older than their bucket.
     if rewind.time_ms / 1000 < created_ms / 1000
-        && first.iter().all(|history| history.earlier.is_none())
+        && first.iter().all(|key_states| key_states.earlier.is_none())
     {
         return Err(RewindError::refused(format!(
             "the bucket did not exist until {}",
@@ -139,7 +139,7 @@ struct Pass<'a> {
     rewind: &'a Rewind,
     step: &'a mut Step,
     /// Keys that are listed, but not yet processed.
-    listed: Vec<History>,
+    listed: Vec<KeyStates>,
     is_listing_complete: bool,
 }
 
@@ -167,8 +167,9 @@ impl Work for Pass<'_> {
 
     async fn advance(&mut self) -> Result<(), RewindError> {
         if self.listed.is_empty() && !self.is_listing_complete {
-            let page = history::page(self.bucket, self.rewind, &self.step.position.after).await?;
-            self.listed = page.histories;
+            let page =
+                key_states::page(self.bucket, self.rewind, &self.step.position.after).await?;
+            self.listed = page.states;
             self.is_listing_complete = page.is_last;
         }
         // Only the last page can be empty.
@@ -177,7 +178,7 @@ impl Work for Pass<'_> {
             return Ok(());
         }
         let len = batch_len(&self.listed);
-        let batch: Vec<History> = self.listed.drain(..len).collect();
+        let batch: Vec<KeyStates> = self.listed.drain(..len).collect();
         run_batch(self.bucket, self.rewind, &batch, self.step).await
     }
 
@@ -191,10 +192,10 @@ impl Work for Pass<'_> {
 }
 
 /// Returns the number of keys in the next batch, at least 1.
-fn batch_len(histories: &[History]) -> usize {
+fn batch_len(states: &[KeyStates]) -> usize {
     let mut len = 0;
-    let fitting = histories.iter().take(BATCH_KEYS_MAX).take_while(|history| {
-        len += history.copy_len();
+    let fitting = states.iter().take(BATCH_KEYS_MAX).take_while(|key_states| {
+        len += key_states.copy_len();
         len <= BATCH_LEN_MAX
     });
     fitting.count().max(1)
@@ -203,24 +204,24 @@ fn batch_len(histories: &[History]) -> usize {
 async fn run_batch(
     bucket: &Bucket<'_>,
     rewind: &Rewind,
-    batch: &[History],
+    batch: &[KeyStates],
     step: &mut Step,
 ) -> Result<(), RewindError> {
-    if !rewind.is_dry_run && !batch.iter().all(History::is_untouched) {
+    if !rewind.is_dry_run && !batch.iter().all(KeyStates::is_untouched) {
         bucket.check_versioning().await?;
     }
     let outcomes = batch
         .iter()
-        .map(|history| rewind_key(bucket, rewind, history, &step.position));
+        .map(|key_states| rewind_key(bucket, rewind, key_states, &step.position));
     let outcomes = join_all(outcomes).await;
     let mut unused_upload = step.position.upload.take();
-    for (history, outcome) in batch.iter().zip(outcomes) {
-        let key = history.key.clone();
+    for (key_states, outcome) in batch.iter().zip(outcomes) {
+        let key = key_states.key.clone();
         if matches!(
             outcome,
             Ok(Outcome::Unfinished(_) | Outcome::Changed(Action::Restore { .. }))
         ) {
-            unused_upload.take_if(|upload| restore::continues(upload, history));
+            unused_upload.take_if(|upload| restore::continues(upload, key_states));
         }
         match outcome {
             Ok(Outcome::Unchanged) => step.record(key, None),
@@ -247,14 +248,14 @@ async fn run_batch(
 async fn rewind_key(
     bucket: &Bucket<'_>,
     rewind: &Rewind,
-    history: &History,
+    key_states: &KeyStates,
     position: &Position,
 ) -> Result<Outcome, RewindError> {
-    if history.is_untouched() {
+    if key_states.is_untouched() {
         return Ok(Outcome::Unchanged);
     }
-    let is_overtaken = history.changed_ms / 1000 > position.started_ms / 1000;
-    let Some(earlier) = &history.earlier else {
+    let is_overtaken = key_states.changed_ms / 1000 > position.started_ms / 1000;
+    let Some(earlier) = &key_states.earlier else {
         if rewind.keeps_new {
             return Ok(Outcome::Unchanged);
         }
@@ -262,13 +263,15 @@ async fn rewind_key(
             if is_overtaken {
                 return Err(RewindError::overtaken());
             }
-            let deletion = bucket.object(&history.key).delete();
-            bucket.send(deletion.only_if(history.unchanged())).await?;
+            let deletion = bucket.object(&key_states.key).delete();
+            bucket
+                .send(deletion.only_if(key_states.unchanged()))
+                .await?;
         }
         return Ok(Outcome::Changed(Action::Delete));
     };
     let source = Description::read(bucket, earlier).await?;
-    if source.is_current(bucket, history).await? {
+    if source.is_current(bucket, key_states).await? {
         return Ok(Outcome::Unchanged);
     }
     if rewind.is_dry_run {
@@ -277,14 +280,14 @@ async fn rewind_key(
         return Err(RewindError::overtaken());
     } else {
         let unfinished = position.upload.as_ref();
-        let copying = restore::copy(bucket, history, &source, unfinished, BATCH_LEN_MAX);
+        let copying = restore::copy(bucket, key_states, &source, unfinished, BATCH_LEN_MAX);
         if let Some(upload) = copying.await? {
             return Ok(Outcome::Unfinished(upload));
         }
     }
     Ok(Outcome::Changed(Action::Restore {
         version: earlier.id.clone(),
-        modified_ms: history::modified_ms(earlier)?,
+        modified_ms: key_states::modified_ms(earlier)?,
         bytes: earlier.len.unwrap_or_default(),
     }))
 }

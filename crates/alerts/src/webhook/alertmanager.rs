@@ -28,7 +28,7 @@ const END_GRACE: Duration = Duration::from_secs(5);
 
 /// Results of the earlier requests to one Alertmanager. A new process starts without them.
 #[derive(Debug, Default)]
-pub(crate) struct History {
+pub(crate) struct EarlierResults {
     /// Time by which Alertmanager's clock is ahead of this one, in milliseconds.
     clock_lead_ms: i64,
     /// Active alerts of the last notice that has arrived.
@@ -37,7 +37,7 @@ pub(crate) struct History {
     delivered: Timestamp,
 }
 
-impl History {
+impl EarlierResults {
     /// Returns the body of a request.
     fn alerts(&self, notice: &Notice) -> Value {
         let now = self.converted(notice.time);
@@ -108,18 +108,18 @@ impl History {
 /// Sends a notice. If the response shows that its times were wrong, sends it once more with the right ones.
 pub(super) async fn send(
     endpoint: &Endpoint,
-    history: &Mutex<History>,
+    earlier: &Mutex<EarlierResults>,
     notice: &Notice,
 ) -> Result<(), SendError> {
     let post = || {
-        let (request, body) = post_json(&history.lock().alerts(notice));
+        let (request, body) = post_json(&earlier.lock().alerts(notice));
         endpoint.call(request, body.into())
     };
     let date = date_of(&post().await?.into_parts().0.headers);
-    if date.is_some_and(|date| history.lock().correct_clock(notice, date)) {
+    if date.is_some_and(|date| earlier.lock().correct_clock(notice, date)) {
         post().await.map(drop)?;
     }
-    history.lock().record_delivery(notice);
+    earlier.lock().record_delivery(notice);
     Ok(())
 }
 
@@ -175,29 +175,29 @@ mod tests {
     use super::*;
 
     /// Returns the name, the severity and the end of each alert in the request for a notice.
-    fn summary(history: &History, notice: &Notice) -> Vec<String> {
+    fn summary(earlier: &EarlierResults, notice: &Notice) -> Vec<String> {
         let describe = |alert: &Value| {
             let fields = ["/labels/alertname", "/labels/severity", "/endsAt"];
             let texts = fields.map(|field| alert.pointer(field).unwrap().as_str().unwrap());
             texts.join(" ").replace("2027-01-15T", "")
         };
-        let alerts = history.alerts(notice);
+        let alerts = earlier.alerts(notice);
         alerts.as_array().unwrap().iter().map(describe).collect()
     }
 
     #[test]
     fn end_has_the_labels_of_the_beginning_and_lies_in_the_past() {
-        let mut history = History::default();
+        let mut earlier = EarlierResults::default();
         let begun = Notice::example(Change::Begun, "/a");
         let ended = Notice::example(Change::Ended, "/b");
-        let labels = |notice: &Notice| history.alerts(notice)[0]["labels"].clone();
+        let labels = |notice: &Notice| earlier.alerts(notice)[0]["labels"].clone();
         assert_eq!(labels(&begun), labels(&ended));
         let firing = ["CairnDiskMissing critical 09:45:00.000Z"];
-        assert_eq!(summary(&history, &begun), firing);
-        history.record_delivery(&begun);
-        assert_eq!(summary(&history, &begun), firing);
+        assert_eq!(summary(&earlier, &begun), firing);
+        earlier.record_delivery(&begun);
+        assert_eq!(summary(&earlier, &begun), firing);
         let resolved = ["CairnDiskMissing critical 09:29:55.000Z"];
-        assert_eq!(summary(&history, &ended), resolved);
+        assert_eq!(summary(&earlier, &ended), resolved);
     }
 
     #[test]
@@ -210,10 +210,10 @@ mod tests {
         ] {
             let header = format!("Fri, 15 Jan 2027 {date} GMT").parse().unwrap();
             let date = date_of(&HeaderMap::from_iter([(header::DATE, header)])).unwrap();
-            let mut history = History::default();
-            assert_eq!(history.correct_clock(&notice, date), is_off);
-            assert!(!history.correct_clock(&notice, date));
-            let alerts = history.alerts(&notice);
+            let mut earlier = EarlierResults::default();
+            assert_eq!(earlier.correct_clock(&notice, date), is_off);
+            assert!(!earlier.correct_clock(&notice, date));
+            let alerts = earlier.alerts(&notice);
             assert_eq!(alerts[0]["startsAt"], format!("2027-01-15T{start}.000Z"));
             assert_eq!(alerts[0]["endsAt"], format!("2027-01-15T{end}.000Z"));
         }
@@ -227,19 +227,19 @@ mod tests {
             let mut warning = problem.clone();
             warning.active[0].kind = kind.to_owned();
             warning.active[0].severity = Severity::Warning;
-            let mut history = History::default();
-            history.record_delivery(&warning);
+            let mut earlier = EarlierResults::default();
+            earlier.record_delivery(&warning);
             let test = Notice::test("nas", problem.time);
-            assert_eq!(summary(&history, &test).len(), 1);
-            history.record_delivery(&test);
+            assert_eq!(summary(&earlier, &test).len(), 1);
+            earlier.record_delivery(&test);
 
             let resolved = format!("Cairn{name} warning 09:29:55.000Z");
-            assert_eq!(summary(&history, &problem), [resolved.as_str(), firing]);
+            assert_eq!(summary(&earlier, &problem), [resolved.as_str(), firing]);
             let mut after_expiry = problem.clone();
             after_expiry.time = problem.time.plus_millis(millis(EXPIRY_GRACE));
-            assert_eq!(summary(&history, &after_expiry).len(), 1);
-            history.record_delivery(&problem);
-            assert_eq!(summary(&history, &problem), [firing]);
+            assert_eq!(summary(&earlier, &after_expiry).len(), 1);
+            earlier.record_delivery(&problem);
+            assert_eq!(summary(&earlier, &problem), [firing]);
         }
     }
 }

@@ -31,7 +31,7 @@ pub(super) enum Author {
     /// running copy would have met a newer mark, and would not have written this one.
     Outdated,
     /// Another copy of the same history.
-    Twin,
+    OtherCopy,
     /// A promoted copy with another history.
     Successor,
 }
@@ -62,7 +62,7 @@ impl OwnMarks {
         } else if self.is_forgotten(mark.count) {
             Author::Outdated
         } else if mark.history_ms == history_ms {
-            Author::Twin
+            Author::OtherCopy
         } else {
             Author::Successor
         }
@@ -148,8 +148,8 @@ mod tests {
             (mark(5, 13, 13), Author::Own),
             (mark(5, 12, 12), Author::Outdated),
             (mark(0, 3, 3), Author::Outdated),
-            (mark(5, 20, 99), Author::Twin),
-            (mark(5, 21, 99), Author::Twin),
+            (mark(5, 20, 99), Author::OtherCopy),
+            (mark(5, 21, 99), Author::OtherCopy),
             (mark(9, 21, 99), Author::Successor),
             (mark(0, 21, 99), Author::Successor),
         ] {

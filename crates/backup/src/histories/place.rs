@@ -2,7 +2,7 @@
 //!
 //! A backup's mark lies in the folder of its history, so that different histories do not disturb each other. All
 //! histories use the same objects of a tier, so a tier has one mark, which a promotion takes over. A copy that finds the
-//! mark of its twin puts a note beside it, named like the mark with `-note`. In the other places, a promotion leaves a
+//! mark of its clone puts a note beside it, named like the mark with `-note`. In the other places, a promotion leaves a
 //! file of its own. The state directory has only that file.
 
 mod files;
@@ -348,7 +348,7 @@ impl Place {
         let author = found.map(|mark| own.author(mark, history.began_ms));
         let takes_over = record.promoted_ms != history.promoted_ms;
         match author {
-            Some(Author::Twin) if !takes_over => return Ok(Some(PlaceObstacle::Forked)),
+            Some(Author::OtherCopy) if !takes_over => return Ok(Some(PlaceObstacle::Forked)),
             Some(Author::Successor) if !takes_over => return Ok(Some(PlaceObstacle::TakenOver)),
             _ => {}
         }

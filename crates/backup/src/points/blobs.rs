@@ -1,6 +1,6 @@
-//! Copies the blobs that an archive lacks, in several *lanes* that each fill volumes of their own.
+//! Copies the blobs that an archive lacks, in several pipelines that each fill volumes of their own.
 //!
-//! An interruption loses the unfinished volumes. So a resumed backup begins with one lane and short volumes, and both
+//! An interruption loses the unfinished volumes. So a resumed backup begins with one pipeline and short volumes, and both
 //! grow with its progress. Then frequent elections or restarts slow a backup down, but do not starve it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -28,18 +28,18 @@ use crate::error::Error;
 /// Number of blobs per query.
 const PAGE_LEN: u32 = 500;
 
-/// Number of lanes on a machine of ordinary size. Each takes up to 12 MiB of memory.
-const LANES: usize = 6;
+/// Number of pipelines on a machine of ordinary size. Each takes up to 12 MiB of memory.
+const PIPELINES: usize = 6;
 
-/// Number of lanes in a process that has at most `SMALL_MEMORY_BYTES`.
-const LANES_IN_SMALL_MEMORY: usize = 2;
+/// Number of pipelines in a process that has at most `SMALL_MEMORY_BYTES`.
+const PIPELINES_IN_SMALL_MEMORY: usize = 2;
 const SMALL_MEMORY_BYTES: u64 = 1 << 30;
 
-/// Bytes of work for each lane that is started. Each lane leaves a volume that all later backups have to list.
-const BYTES_PER_LANE_MIN: u64 = 8 * 1024 * 1024;
+/// Bytes of work for each pipeline that is started. Each pipeline leaves a volume that all later backups have to list.
+const BYTES_PER_PIPELINE_MIN: u64 = 8 * 1024 * 1024;
 
-/// Like `BYTES_PER_LANE_MIN`, for a large machine to start more than `LANES`.
-const BYTES_PER_FURTHER_LANE_MIN: u64 = 1 << 30;
+/// Like `BYTES_PER_PIPELINE_MIN`, for a large machine to start more than `PIPELINES`.
+const BYTES_PER_FURTHER_PIPELINE_MIN: u64 = 1 << 30;
 
 /// Bytes from which a batch of small blobs takes no further one.
 const BATCH_BYTES: u64 = 2 * 1024 * 1024;
@@ -96,7 +96,7 @@ pub(super) struct CopyPlan {
     sparse_volumes: BTreeMap<String, usize>,
 }
 
-/// Blobs that the lanes have not taken yet.
+/// Blobs that the pipelines have not taken yet.
 struct Backlog<'a> {
     list: BlobList<'a>,
     plan: &'a CopyPlan,
@@ -203,24 +203,28 @@ impl BlobCopier<'_> {
             plan,
             listed: VecDeque::new(),
         });
-        let lanes = if process::memory_bytes() > SMALL_MEMORY_BYTES {
-            let filled = usize::try_from(plan.remaining_bytes() / BYTES_PER_FURTHER_LANE_MIN);
+        let pipelines = if process::memory_bytes() > SMALL_MEMORY_BYTES {
+            let filled = usize::try_from(plan.remaining_bytes() / BYTES_PER_FURTHER_PIPELINE_MIN);
             filled
                 .unwrap_or(usize::MAX)
-                .clamp(LANES, process::scaled(LANES))
+                .clamp(PIPELINES, process::scaled(PIPELINES))
         } else {
-            LANES_IN_SMALL_MEMORY
+            PIPELINES_IN_SMALL_MEMORY
         };
-        let useful = plan.remaining_bytes().div_ceil(BYTES_PER_LANE_MIN);
-        let turns = Semaphore::new(if self.progress.is_resumed { 1 } else { lanes });
+        let useful = plan.remaining_bytes().div_ceil(BYTES_PER_PIPELINE_MIN);
+        let turns = Semaphore::new(if self.progress.is_resumed {
+            1
+        } else {
+            pipelines
+        });
         let mut running = Vec::new();
-        for _ in 0..lanes.min(usize::try_from(useful).unwrap_or(usize::MAX)) {
-            running.push(self.run_lane(&backlog, &turns, plan.store_bytes));
+        for _ in 0..pipelines.min(usize::try_from(useful).unwrap_or(usize::MAX)) {
+            running.push(self.run_pipeline(&backlog, &turns, plan.store_bytes));
         }
         try_join_all(running).await.map(drop)
     }
 
-    async fn run_lane(
+    async fn run_pipeline(
         &self,
         backlog: &Mutex<Backlog<'_>>,
         turns: &Semaphore,
@@ -230,8 +234,8 @@ impl BlobCopier<'_> {
         let mut writer = Writer::for_store(self.archive, store_bytes);
         loop {
             if self.progress.is_resumed {
-                // The unfinished volumes of all lanes hold at most half of the work so far.
-                let share = self.progress.done_bytes() / (2 * process::scaled(LANES) as u64);
+                // The unfinished volumes of all pipelines hold at most half of the work so far.
+                let share = self.progress.done_bytes() / (2 * process::scaled(PIPELINES) as u64);
                 writer.end_early_at(share.max(BATCH_BYTES));
             }
             let batch = backlog.lock().await.next_batch().await?;

@@ -1,13 +1,13 @@
 //! Plans moves that spread placement groups better, and that fill disks in proportion to capacity and weight.
 //!
-//! Each move either lowers the crowding of its group, or keeps it and lowers the sum of `bytes² / capacity`
+//! Each move either lowers the concentration of its group, or keeps it and lowers the sum of `bytes² / capacity`
 //! over all disks by a margin. So the moves come to an end, and small changes of the input do not undo one.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use cairn_client::topology::Layout;
-use cairn_erasure::placement::Crowding;
+use cairn_erasure::placement::Concentration;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, PlacementGroupId};
 
@@ -141,7 +141,7 @@ impl<'a> Balancer<'a> {
     fn spreading_move(&self, id: PlacementGroupId) -> Option<PlannedMove> {
         let disks = &self.forecast.disks;
         let group = self.forecast.group(id)?;
-        let before = group.crowding(group.members);
+        let before = group.concentration(group.members);
         if before.is_harmless() || !self.is_whole(id) {
             return None;
         }
@@ -160,12 +160,12 @@ impl<'a> Balancer<'a> {
                 targets.insert(disk.node, rank);
             }
         }
-        let crowding_members = (0..).zip(group.members).filter(|(_, member)| {
+        let concentrated_members = (0..).zip(group.members).filter(|(_, member)| {
             let mut others = group.members.to_vec();
             others.retain(|other| other != *member);
-            group.crowding(&others).is_clearly_better_than(&before)
+            group.concentration(&others).is_clearly_better_than(&before)
         });
-        let pairs = crowding_members
+        let pairs = concentrated_members
             .flat_map(|(shard, _)| targets.values().map(move |(_, to)| (shard, *to)));
         let (best, _) = pairs
             .filter_map(|(shard, to)| self.check(id, shard, to))
@@ -314,13 +314,13 @@ impl<'a> Balancer<'a> {
         })
     }
 
-    /// Returns the move of a member to `to` with the group's crowding after it, if the move is allowed.
+    /// Returns the move of a member to `to` with the group's concentration after it, if the move is allowed.
     fn check(
         &self,
         id: PlacementGroupId,
         shard: u8,
         to: DiskId,
-    ) -> Option<(PlannedMove, Crowding)> {
+    ) -> Option<(PlannedMove, Concentration)> {
         let forecast = &self.forecast;
         let group = forecast.group(id)?;
         let target = forecast.disks.get(&to)?;
@@ -335,8 +335,8 @@ impl<'a> Balancer<'a> {
             return None;
         }
         let rate = |members| {
-            let after = group.crowding_with(members, shard, to);
-            (after <= group.crowding(members)).then_some(after)
+            let after = group.concentration_with(members, shard, to);
+            (after <= group.concentration(members)).then_some(after)
         };
         rate(group.present_members)?;
         let planned = PlannedMove {

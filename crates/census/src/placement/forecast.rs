@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_client::topology::Layout;
-use cairn_erasure::placement::{Candidate, Crowding, FailureDomains};
+use cairn_erasure::placement::{Candidate, Concentration, FailureDomains};
 use cairn_types::cluster::{Disk, Profile};
 use cairn_types::id::{DiskId, NodeId, PlacementGroupId};
 
@@ -98,13 +98,18 @@ impl DiskForecast<'_> {
 
 impl GroupForecast<'_> {
     /// Rates `members` as the members of this group.
-    pub(super) fn crowding(&self, members: &[DiskId]) -> Crowding {
-        self.domains.crowding(self.profile, members)
+    pub(super) fn concentration(&self, members: &[DiskId]) -> Concentration {
+        self.domains.concentration(self.profile, members)
     }
 
     /// Rates `members` with `to` at index `shard`.
-    pub(super) fn crowding_with(&self, members: &[DiskId], shard: u8, to: DiskId) -> Crowding {
-        self.crowding(&with_member(members, shard, to))
+    pub(super) fn concentration_with(
+        &self,
+        members: &[DiskId],
+        shard: u8,
+        to: DiskId,
+    ) -> Concentration {
+        self.concentration(&with_member(members, shard, to))
     }
 }
 
@@ -268,7 +273,7 @@ impl<'a> Forecast<'a> {
                 let (lacks_room, .., to) = **rank;
                 (
                     lacks_room,
-                    group.crowding_with(group.members, shard, to),
+                    group.concentration_with(group.members, shard, to),
                     *rank,
                 )
             });

@@ -11,9 +11,9 @@ use cairn_types::storage_class::StorageClass;
 
 use super::Layout;
 
-/// Concentration of a group's members in failure domains. Less is better; the first field matters most.
+/// Degree to which a group's members share failure domains. Less is better; the first field matters most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Crowding {
+struct Concentration {
     /// Whether the loss of one node, of one host and of one zone can make the group unreadable.
     depends_on_one: [bool; 3],
     /// Largest number of members on one node.
@@ -24,7 +24,7 @@ struct Crowding {
 #[derive(Clone, Copy)]
 struct Protection {
     parity: usize,
-    /// See `Crowding::depends_on_one`.
+    /// See `Concentration::depends_on_one`.
     depends_on_one: [bool; 3],
 }
 
@@ -39,11 +39,11 @@ impl Protection {
 /// Ratings of all groups of a topology.
 #[derive(Debug, Default)]
 pub(super) struct Spread {
-    /// Least crowding of any active group, by pool.
-    best: BTreeMap<PoolId, Crowding>,
-    /// Crowding of each group, in the order of the topology.
-    ratings: Vec<Option<Crowding>>,
-    crowded: HashSet<PlacementGroupId>,
+    /// Least concentration of any active group, by pool.
+    best: BTreeMap<PoolId, Concentration>,
+    /// Concentration of each group, in the order of the topology.
+    ratings: Vec<Option<Concentration>>,
+    poorly_spread: HashSet<PlacementGroupId>,
     retiring: Vec<PlacementGroupId>,
     filled_counts: BTreeMap<PoolId, usize>,
     active: BTreeMap<PoolId, Vec<PlacementGroupId>>,
@@ -61,7 +61,8 @@ impl Spread {
         let groups = &layout.topology().placement_groups;
         let mut spread = Self::default();
         for group in groups {
-            let rating = known(group.id).or_else(|| crowding(layout, group.pool, &group.members));
+            let rating =
+                known(group.id).or_else(|| concentration(layout, group.pool, &group.members));
             spread.ratings.push(rating);
             if let Some(rating) = rating.filter(|_| !group.is_retiring) {
                 let least = spread.best.entry(group.pool).or_insert(rating);
@@ -70,11 +71,11 @@ impl Spread {
         }
         for (group, rating) in groups.iter().zip(&spread.ratings) {
             let best = spread.best.get(&group.pool);
-            let is_crowded = rating
+            let is_poorly_spread = rating
                 .zip(best)
                 .is_some_and(|(rating, best)| rating > *best);
-            if is_crowded {
-                spread.crowded.insert(group.id);
+            if is_poorly_spread {
+                spread.poorly_spread.insert(group.id);
             }
             if group.is_retiring {
                 spread.retiring.push(group.id);
@@ -83,7 +84,7 @@ impl Spread {
             spread.active.entry(group.pool).or_default().push(group.id);
             if group.is_filled {
                 *spread.filled_counts.entry(group.pool).or_default() += 1;
-            } else if !is_crowded {
+            } else if !is_poorly_spread {
                 let preferred = spread.preferred.entry(group.pool).or_default();
                 preferred.push(group.id);
             }
@@ -98,7 +99,7 @@ impl Layout {
         self.spread.active.get(&pool).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the active groups of a pool that are neither crowded nor filled, in the order of their ids.
+    /// Returns the active groups of a pool that are neither poorly spread nor filled, in the order of their ids.
     pub fn preferred_groups(&self, pool: PoolId) -> &[PlacementGroupId] {
         self.spread.preferred.get(&pool).map_or(&[], Vec::as_slice)
     }
@@ -141,10 +142,10 @@ impl Layout {
         ids.iter().filter_map(|id| self.placement_group(*id))
     }
 
-    /// Whether the group's pool has groups that are spread better over nodes, hosts and zones. A crowded group
+    /// Whether the group's pool has groups that are spread better over nodes, hosts and zones. A poorly spread group
     /// gets new blobs only if nothing else can take them.
-    pub fn is_crowded(&self, id: PlacementGroupId) -> bool {
-        self.spread.crowded.contains(&id)
+    pub fn is_poorly_spread(&self, id: PlacementGroupId) -> bool {
+        self.spread.poorly_spread.contains(&id)
     }
 
     /// Returns the number of shards on `members` that must be durable before a write is acknowledged.
@@ -188,21 +189,21 @@ impl Layout {
             parity: needed.parity.min(1),
             depends_on_one: [on_node, on_host, true],
         };
-        !self.is_crowded(new) && offered.is_at_least(needed)
+        !self.is_poorly_spread(new) && offered.is_at_least(needed)
     }
 
     fn protection(&self, id: PlacementGroupId) -> Option<Protection> {
         let group = self.placement_group(id)?;
         Some(Protection {
             parity: self.pool(group.pool)?.profile.m(),
-            depends_on_one: crowding(self, group.pool, &group.members)?.depends_on_one,
+            depends_on_one: concentration(self, group.pool, &group.members)?.depends_on_one,
         })
     }
 
     /// Whether a blob of a storage class may be re-encoded from the group `old` to the group `new`.
     ///
     /// The new group must be in the pool of the class, and protect the blob as well. A mapped pool may protect it
-    /// less, because the operator has chosen that pool for the class; but not by a crowded group. So may the
+    /// less, because the operator has chosen that pool for the class; but not by a poorly spread group. So may the
     /// write pool of a server whose operator gives up a disk of the old group. A blob of a fallback group only has to
     /// keep surviving the loss of a disk, a node and a host.
     pub fn may_recode(
@@ -211,7 +212,7 @@ impl Layout {
         new: PlacementGroupId,
         old: PlacementGroupId,
     ) -> bool {
-        let is_chosen = self.mapped_pool(class).is_some() && !self.is_crowded(new);
+        let is_chosen = self.mapped_pool(class).is_some() && !self.is_poorly_spread(new);
         let is_outgrown = self
             .placement_group(old)
             .is_some_and(|old| self.is_outgrown(old));
@@ -252,10 +253,10 @@ impl Layout {
         best.is_some_and(|best| matches!(best.depends_on_one, [true, ..]))
     }
 
-    /// Whether a new group of the pool with these members would be crowded.
-    pub fn would_be_crowded(&self, pool: PoolId, members: &[DiskId]) -> bool {
-        let ratings = crowding(self, pool, members).zip(self.spread.best.get(&pool));
-        ratings.is_some_and(|(crowding, best)| crowding > *best)
+    /// Whether a new group of the pool with these members would be poorly spread.
+    pub fn would_be_poorly_spread(&self, pool: PoolId, members: &[DiskId]) -> bool {
+        let ratings = concentration(self, pool, members).zip(self.spread.best.get(&pool));
+        ratings.is_some_and(|(concentration, best)| concentration > *best)
     }
 }
 
@@ -275,11 +276,11 @@ fn have_domains_changed(old: &Layout, new: &Layout, changed: &ChangedIds) -> boo
 }
 
 /// Rates the members of a group. Returns `None` if the topology lacks the pool or one of the nodes.
-fn crowding(layout: &Layout, pool: PoolId, members: &[DiskId]) -> Option<Crowding> {
+fn concentration(layout: &Layout, pool: PoolId, members: &[DiskId]) -> Option<Concentration> {
     let parity = layout.pool(pool)?.profile.m();
     let counts = most_members(layout, members)?;
     let [members_per_node, ..] = counts;
-    Some(Crowding {
+    Some(Concentration {
         depends_on_one: counts.map(|count| count > parity),
         members_per_node,
     })

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use cairn_access_admin::buckets::public::with_public_prefix;
-use cairn_access_admin::grants::{Creation, Level, Place};
+use cairn_access_admin::grants::{BucketFolder, Creation, Level};
 use cairn_policy::Resource;
 use cairn_types::name::BucketName;
 
@@ -110,7 +110,10 @@ async fn require_list(context: &Context, bucket: &BucketName) -> Result<(), Page
     context.require(action, Resource::Bucket(bucket)).await
 }
 
-async fn review_publication(context: &Context, place: &Place) -> Result<Response, PageError> {
+async fn review_publication(
+    context: &Context,
+    place: &BucketFolder,
+) -> Result<Response, PageError> {
     if !POLICY.store.may_change(context, &place.bucket).await {
         return Err(PageError::denied());
     }

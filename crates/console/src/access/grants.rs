@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use cairn_access_admin::grants::{
-    Access, Caller, Creation, Field, Grant, GrantError, Granted, Level, Place, Revoked, Scope,
+    Access, BucketFolder, Caller, Creation, Field, Grant, GrantError, Granted, Level, Revoked,
+    Scope,
 };
 use cairn_policy::{Identity, Resource};
 use cairn_request_log::RequestRecord;
@@ -68,7 +69,7 @@ pub(super) async fn of_bucket(
 pub(crate) async fn give(
     context: &Context,
     who: &str,
-    place: &Place,
+    place: &BucketFolder,
     level: Level,
     creation: Creation,
 ) -> Result<Granted, PageError> {
@@ -93,7 +94,7 @@ pub(crate) async fn give(
 pub(super) async fn take(
     context: &Context,
     who: &str,
-    place: &Place,
+    place: &BucketFolder,
 ) -> Result<Revoked, PageError> {
     let grants = &context.services().admin.access.grants;
     let caller = SignedIn::of(context)?;
@@ -105,13 +106,17 @@ pub(super) async fn take(
 }
 
 /// Returns the place of a form. The folder of a link is exact: it may begin with a space or a slash.
-pub(crate) fn typed_place(bucket: &str, folder: &str, linked: &str) -> Result<Place, PageError> {
+pub(crate) fn typed_place(
+    bucket: &str,
+    folder: &str,
+    linked: &str,
+) -> Result<BucketFolder, PageError> {
     let folder = if folder == linked {
         folder
     } else {
         folder.trim().trim_start_matches('/')
     };
-    Ok(Place::new(bucket, folder)?)
+    Ok(BucketFolder::new(bucket, folder)?)
 }
 
 pub(crate) fn typed_level(context: &Context) -> Level {
@@ -132,7 +137,7 @@ pub(crate) fn grant_command(context: &Context, grant: &Grant) -> Option<Command>
 fn audit(
     context: &Context,
     operation: &str,
-    (who, place): (&str, &Place),
+    (who, place): (&str, &BucketFolder),
     details: &[(&str, Value)],
     error: Option<&PageError>,
 ) {

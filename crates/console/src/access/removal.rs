@@ -1,6 +1,6 @@
 //! Forms that take away a grant, or what a statement of a bucket policy allows to one person.
 
-use cairn_access_admin::grants::{Holder, Place};
+use cairn_access_admin::grants::{BucketFolder, Holder};
 use cairn_identity::DEFAULT_ACCOUNT;
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ use crate::settings::json::set;
 use crate::{Context, Document, PageError, Response, format, pointer, text};
 
 pub(super) async fn remove_grant(context: &Context) -> Result<Response, PageError> {
-    let place = Place::new(context.query("bucket"), context.query("folder"))?;
+    let place = BucketFolder::new(context.query("bucket"), context.query("folder"))?;
     let revoked = grants::take(context, context.field("person"), &place).await?;
     if revoked.removed.is_empty() {
         return Err(PageError::conflict(text::access_list::no_grant()));

@@ -6,7 +6,7 @@ use cairn_types::name::BucketName;
 
 use super::Source;
 use crate::cluster::labels;
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::objects::{Folder, icon};
 use crate::steps::name_within;
 use crate::{Context, Link, PageError, Response, format, text};
@@ -25,7 +25,7 @@ struct BrowsePage<'a> {
 pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
     let mut source = Source::of(context);
     let listing = list(context, &source, context.query("after"), PAGE_LEN).await;
-    let mut layout = Layout::new(Place::Backups, text::backup::contents());
+    let mut layout = Layout::new(MenuItem::Backups, text::backup::contents());
     match &listing {
         Ok(listing) => source = source.in_point(listing.point),
         Err(error) => layout = layout.status(error.status()),

@@ -9,7 +9,7 @@ use cairn_status::inspect::backup::metadata::Backup;
 
 use super::points::PointTable;
 use crate::cluster::labels;
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::{Command, Context, Link, PageError, Response, format, text};
 
 /// Time for which the page waits for the points. The state of the backup is most needed when its place hangs.
@@ -40,7 +40,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         let slow = |_| Err(PageError::timeout().with_message(text::backup::slow_place()));
         page.points = Some(points.unwrap_or_else(slow));
     }
-    let layout = Layout::new(Place::Backups, text::backup::title());
+    let layout = Layout::new(MenuItem::Backups, text::backup::title());
     layout.render(context, &page).await
 }
 

@@ -5,7 +5,7 @@ use cairn_admin_api::backup::{POINTS_PATH, PointList, PointSummary, PointsReques
 
 use super::Source;
 use crate::cluster::labels;
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::{Command, Context, Link, PageError, Response, format, text, time_field};
 
 const PAGE_LEN: usize = 20;
@@ -38,7 +38,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         is_first_page: before.is_none(),
         time: time_field::shown(context),
     };
-    let layout = Layout::new(Place::Backups, text::backup::choose());
+    let layout = Layout::new(MenuItem::Backups, text::backup::choose());
     layout.render(context, &page).await
 }
 

@@ -7,7 +7,7 @@ use cairn_admin_api::partial_restore::{
 
 use super::{Source, browse};
 use crate::cluster::labels;
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::response::redirect;
 use crate::steps::{self, name_within};
 use crate::{Command, Context, Link, PageError, Response, format, text};
@@ -133,7 +133,7 @@ async fn render_run(
 }
 
 fn layout() -> Layout {
-    Layout::new(Place::Backups, text::backup_restore::title())
+    Layout::new(MenuItem::Backups, text::backup_restore::title())
 }
 
 /// Returns the name in the form's field, unless it is empty or the name of the source.

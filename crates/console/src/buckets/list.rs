@@ -13,7 +13,7 @@ use futures::future::join_all;
 use super::pins;
 use crate::access::own;
 use crate::clients::Clients;
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::objects::{Folder, Rights};
 use crate::{Context, Link, PageError, Response, people, text};
 
@@ -93,7 +93,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         may_add_person: people::may_add(context).await,
         may_create,
     };
-    Layout::new(Place::Buckets, text::buckets::title())
+    Layout::new(MenuItem::Buckets, text::buckets::title())
         .render(context, &page)
         .await
 }

@@ -11,7 +11,7 @@ use cairn_status::monitor::traffic::{INTERVAL_MS, Traffic, WINDOW_MS};
 
 use super::labels;
 use crate::chart::{Chart, Unit};
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::text::activity as words;
 use crate::{Command, Context, Link, PageError, Response, format, text};
 
@@ -133,7 +133,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         charts: charts(activity, context.now().as_millis()),
         expanded: context.query("all"),
     };
-    Layout::new(Place::Activity, words::title())
+    Layout::new(MenuItem::Activity, words::title())
         .render(context, &page)
         .await
 }

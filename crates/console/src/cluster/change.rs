@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::action::{Action, Change};
 use super::labels;
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::{Context, Link, PageError, Response, format, text};
 
 #[derive(Template)]
@@ -77,11 +77,11 @@ fn requested(context: &Context) -> Result<Change<'_>, PageError> {
 }
 
 /// Returns the page that shows the effect of an action.
-fn origin(action: Action) -> (Place, Link) {
+fn origin(action: Action) -> (MenuItem, Link) {
     if action.has_target() {
-        (Place::Nodes, Link::to("nodes"))
+        (MenuItem::Nodes, Link::to("nodes"))
     } else {
-        (Place::Health, Link::to("cluster"))
+        (MenuItem::Health, Link::to("cluster"))
     }
 }
 

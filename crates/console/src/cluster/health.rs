@@ -9,7 +9,7 @@ use cairn_admin_api::units::Roughly;
 use super::action::Action;
 use super::labels;
 use super::problems::{self, Problem};
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::{Command, Context, PageError, Response, format, text};
 
 #[derive(Template)]
@@ -197,6 +197,6 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         repair_work: problems::repair_work(status)
             .unwrap_or_else(|| text::repair::idle().to_owned()),
     };
-    let layout = Layout::new(Place::Health, text::health::title());
+    let layout = Layout::new(MenuItem::Health, text::health::title());
     layout.render(context, &page).await
 }

@@ -15,7 +15,7 @@ use super::action::Action;
 use super::labels;
 use super::problems::{self, Part, Problem};
 use crate::chart::{Growth, Unit};
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::{Command, Context, Link, PageError, Response, format, text};
 
 /// Maximum number of disks in the overview. Those that need attention come first.
@@ -144,7 +144,7 @@ pub(super) async fn overview(context: &Context) -> Result<Response, PageError> {
         disks,
         command: Command::admin("capacity").and(Command::admin(listing)),
     };
-    let layout = Layout::new(Place::Nodes, title);
+    let layout = Layout::new(MenuItem::Nodes, title);
     layout.render(context, &page).await
 }
 
@@ -167,7 +167,7 @@ pub(super) async fn node(context: &Context) -> Result<Response, PageError> {
         target: labels::node_target(status, node),
         disks,
     };
-    Layout::new(Place::Nodes, &node.name)
+    Layout::new(MenuItem::Nodes, &node.name)
         .render(context, &page)
         .await
 }
@@ -204,7 +204,7 @@ pub(super) async fn disk(context: &Context) -> Result<Response, PageError> {
             ],
         ),
     };
-    let layout = Layout::new(Place::Nodes, labels::disk_name(status, disk));
+    let layout = Layout::new(MenuItem::Nodes, labels::disk_name(status, disk));
     layout.render(context, &page).await
 }
 

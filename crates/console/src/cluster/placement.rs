@@ -7,7 +7,7 @@ use cairn_admin::placement::{self, Member, Placement};
 use cairn_types::id::DiskId;
 
 use super::labels;
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::{Command, Context, Link, PageError, Response, format, text};
 
 /// Maximum number of placement groups on a page.
@@ -49,7 +49,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         next: (end < groups.len()).then(|| here.with("skip", end)),
         groups: groups.into_iter().take(end).skip(skip).collect(),
     };
-    Layout::new(Place::Nodes, &title)
+    Layout::new(MenuItem::Nodes, &title)
         .render(context, &page)
         .await
 }

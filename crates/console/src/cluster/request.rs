@@ -5,7 +5,7 @@ use cairn_admin::requests::{self, GatewayRequest, KeptRequests, RequestSearch, m
 use cairn_admin_api::units::Micros;
 
 use super::labels;
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::text::activity as words;
 use crate::{Command, Context, PageError, Response, format, text};
 
@@ -82,7 +82,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         kept,
         found: found.map(|traced| Explanation::new(traced, kept.slow_threshold_ms)),
     };
-    Layout::new(Place::Activity, words::request())
+    Layout::new(MenuItem::Activity, words::request())
         .render(context, &page)
         .await
 }

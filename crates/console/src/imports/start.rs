@@ -12,7 +12,7 @@ use cairn_import::{Skip, Skips, Survey, Throttle};
 
 use super::amount;
 use crate::cluster::labels;
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::text::imports as words;
 use crate::{Command, Context, Link, PageError, Response};
 
@@ -150,7 +150,7 @@ async fn render(
         sealed_secret: secrets(context).map(seal).unwrap_or_default(),
         plan,
     };
-    Layout::new(Place::Imports, words::start_title())
+    Layout::new(MenuItem::Imports, words::start_title())
         .render(context, &page)
         .await
 }

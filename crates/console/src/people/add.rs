@@ -1,7 +1,7 @@
 //! The form that creates a user with a key, and usually with a grant. If a step fails, no user remains.
 
 use askama::Template;
-use cairn_access_admin::grants::{Creation, Place as Folder};
+use cairn_access_admin::grants::{BucketFolder, Creation};
 use cairn_admin::listener::users::ADD_USER;
 use cairn_identity::{DEFAULT_ACCOUNT, KeyPair, User};
 use cairn_types::name::BucketName;
@@ -13,7 +13,7 @@ use super::kind::{Entity, Kind, check_name};
 use super::results::CreatedKey;
 use super::{may, may_grant_to_users, users};
 use crate::access::grants;
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::{Command, Context, Document, PageError, Response, buckets, minio, text};
 
 const ADD_MINIO_USER: &str = "add-user";
@@ -51,7 +51,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         may_grant,
         choices: buckets::choices(context).await?,
     };
-    Layout::new(Place::People, text::add_person::title())
+    Layout::new(MenuItem::People, text::add_person::title())
         .render(context, &page)
         .await
 }
@@ -104,7 +104,7 @@ async fn origin(context: &Context) -> Result<Origin, PageError> {
 }
 
 /// Returns the folder of the form; `None` if no bucket is chosen.
-fn typed_folder(context: &Context) -> Result<Option<Folder>, PageError> {
+fn typed_folder(context: &Context) -> Result<Option<BucketFolder>, PageError> {
     let bucket = context.field("bucket").trim();
     let folder = context.field("folder");
     match (bucket, folder.trim()) {
@@ -118,7 +118,7 @@ fn typed_folder(context: &Context) -> Result<Option<Folder>, PageError> {
 async fn create_with_grant<'a>(
     context: &Context,
     user: Entity<'a>,
-    folder: &Folder,
+    folder: &BucketFolder,
 ) -> Result<Secret<'a>, PageError> {
     let level = grants::typed_level(context);
     let granted = grants::give(context, user.name, folder, level, Creation::Always).await?;
@@ -185,7 +185,7 @@ async fn create_in_minio<'a>(context: &Context, user: Entity<'a>) -> Result<Secr
 async fn with_grant<'a>(
     context: &Context,
     mut secret: Secret<'a>,
-    folder: Option<&Folder>,
+    folder: Option<&BucketFolder>,
 ) -> Result<Secret<'a>, PageError> {
     let Some(folder) = folder else {
         return Ok(secret);

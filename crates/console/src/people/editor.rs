@@ -10,7 +10,7 @@ use super::managed::{self, Details};
 use super::may;
 use super::results::{InlinePolicy, Record};
 use crate::access::meaning::Meaning;
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::settings::difference::Difference;
 use crate::{Context, Document, Link, PageError, Response, link, settings, text};
 
@@ -117,7 +117,7 @@ impl<'a> Editor<'a> {
     }
 
     async fn respond(&self) -> Result<Response, PageError> {
-        Layout::new(Place::People, self.title())
+        Layout::new(MenuItem::People, self.title())
             .render(self.context, self)
             .await
     }

@@ -14,7 +14,7 @@ use super::{may, users};
 use crate::access::grants;
 use crate::access::list::{AccessList, View};
 use crate::access::meaning::Meaning;
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::{Command, Context, PageError, Response, buckets, link, text};
 
 #[derive(Template)]
@@ -112,7 +112,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         check: Check::load(context, entity, arn).await,
         may_delete: may(context, action!(entity.kind, "Delete"), arn).await,
     };
-    Layout::new(Place::People, entity.label())
+    Layout::new(MenuItem::People, entity.label())
         .render(context, &page)
         .await
 }

@@ -15,7 +15,7 @@ use super::kind::{Entity, Kind};
 use super::results::{CreatedKey, KeyUsage};
 use super::{identity, may, users};
 use crate::clients::Clients;
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::{Command, Context, Document, Link, PageError, Response, link, text};
 
 const LOOPBACK: [&str; 3] = ["//127.0.0.1:", "//localhost:", "//[::1]:"];
@@ -197,9 +197,9 @@ impl<'a> Secret<'a> {
 
     pub(super) async fn show(self, context: &Context) -> Result<Response, PageError> {
         let place = if self.holder.name.is_empty() {
-            Place::MyKeys
+            MenuItem::MyKeys
         } else {
-            Place::People
+            MenuItem::People
         };
         let grant = self.grant.as_ref();
         let path = grant.map(|grant| format!("{}/{}", grant.bucket, grant.folder));
@@ -249,7 +249,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         ),
         None => None,
     };
-    Layout::new(Place::MyKeys, text::access_keys::own_title())
+    Layout::new(MenuItem::MyKeys, text::access_keys::own_title())
         .render(context, &OwnKeysPage { keys })
         .await
 }

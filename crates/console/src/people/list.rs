@@ -8,7 +8,7 @@ use super::call::Call;
 use super::kind::{Kind, Words, action};
 use super::results::Record;
 use super::{may, may_add, users};
-use crate::layout::{Layout, Place};
+use crate::layout::{Layout, MenuItem};
 use crate::{Command, Context, Link, PageError, Response, format, text};
 
 const ROWS_PER_PAGE: usize = 100;
@@ -96,7 +96,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         },
         command,
     };
-    Layout::new(Place::People, page.words.title)
+    Layout::new(MenuItem::People, page.words.title)
         .render(context, &page)
         .await
 }

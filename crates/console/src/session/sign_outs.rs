@@ -1,7 +1,7 @@
-//! Marks of ended sessions, which gateways share through work records of the root group.
+//! Revocations of sessions, which gateways share through work records of the root group.
 //!
 //! Work records have no compare-and-swap, so no record is ever changed. A sign-out reads all records, stores their
-//! union with its own mark under a new name, and only then deletes those that it has read. Concurrent sign-outs
+//! union with its own revocation under a new name, and only then deletes those that it has read. Concurrent sign-outs
 //! leave one record each, which the next one merges.
 
 use std::sync::Arc;
@@ -12,15 +12,15 @@ use cairn_runtime::{Mutex, SharedClock};
 use futures::future::join_all;
 use tokio::time::timeout;
 
-use super::marks::{Mark, compact};
+use super::revocations::{Revocation, compact};
 use crate::PageError;
 use crate::error::in_time;
 use crate::seal::random_token;
 
-/// Start of the names of the records. Each value is a JSON list of marks, of at most 40 KiB.
+/// Start of the names of the records. Each value is a JSON list of revocations, of at most 40 KiB.
 const PREFIX: &str = "console/sign-outs/";
 
-/// Age up to which the marks are used without another read.
+/// Age up to which the revocations are used without another read.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Time for which `try_refresh` waits, and the shorter one while the metadata keeps failing.
@@ -30,7 +30,7 @@ const OUTAGE_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(300);
 pub(crate) struct SignOuts {
     records: WorkRecords,
     clock: SharedClock,
-    cache: Mutex<MarkCache>,
+    cache: Mutex<RevocationCache>,
     /// Monotonic time until which the cache is fresh. Held during a read, so that requests share it.
     fresh_until: tokio::sync::Mutex<Duration>,
     /// Held during a sign-out, so that a process adds one record at a time.
@@ -38,8 +38,8 @@ pub(crate) struct SignOuts {
 }
 
 #[derive(Default)]
-struct MarkCache {
-    marks: Vec<Mark>,
+struct RevocationCache {
+    revocations: Vec<Revocation>,
     /// Records that were merged by the last read.
     names: Vec<String>,
     is_outage: bool,
@@ -56,13 +56,13 @@ impl SignOuts {
         }
     }
 
-    /// Whether the cached marks end a session.
-    pub(super) fn covers(&self, session: &Mark) -> bool {
+    /// Whether the cached revocations end a session.
+    pub(super) fn covers(&self, session: &Revocation) -> bool {
         self.cache
             .lock()
-            .marks
+            .revocations
             .iter()
-            .any(|mark| mark.covers(session))
+            .any(|revocation| revocation.covers(session))
     }
 
     /// Ensures that the cache has all sign-outs that are older than `REFRESH_INTERVAL`. Cancel safe.
@@ -92,13 +92,14 @@ impl SignOuts {
         is_fresh
     }
 
-    /// Stores a mark. It holds in this process even after an error. Cancel safe.
-    pub(super) async fn add(&self, mark: Mark) -> Result<(), PageError> {
-        self.merge(vec![mark]);
+    /// Stores a revocation. It holds in this process even after an error. Cancel safe.
+    pub(super) async fn add(&self, revocation: Revocation) -> Result<(), PageError> {
+        self.merge(vec![revocation]);
         in_time(async {
             let _writer = self.writer.lock().await;
             let merged = self.read().await?;
-            let value = serde_json::to_vec(&self.cache.lock().marks).expect("marks have no maps");
+            let value = serde_json::to_vec(&self.cache.lock().revocations)
+                .expect("revocations have no maps");
             let name = format!("{PREFIX}{}", random_token());
             self.records
                 .put(&name, value.into())
@@ -124,9 +125,9 @@ impl SignOuts {
         Ok(names)
     }
 
-    fn merge(&self, mut marks: Vec<Mark>) {
+    fn merge(&self, mut revocations: Vec<Revocation>) {
         let mut cache = self.cache.lock();
-        marks.extend_from_slice(&cache.marks);
-        cache.marks = compact(marks, self.clock.now());
+        revocations.extend_from_slice(&cache.revocations);
+        cache.revocations = compact(revocations, self.clock.now());
     }
 }

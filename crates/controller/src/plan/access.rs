@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_access_admin::buckets::ROOT_NAME;
-use cairn_access_admin::grants::{Level, Place};
+use cairn_access_admin::grants::{BucketFolder, Level};
 use cairn_provisioning::managed::{BucketGrant, HeldPrincipal, Login, PrincipalSpec, TokenTrust};
 
 use super::Plan;
@@ -162,7 +162,7 @@ impl Plan<'_> {
             let message = format!("the administrator does not share the bucket {bucket} with this namespace; for a Bucket resource, write name in place of bucketName");
             Problem::new(Reason::BucketNotShared, message)
         })?;
-        let place = Place::new(&bucket, &reference.folder)
+        let place = BucketFolder::new(&bucket, &reference.folder)
             .map_err(|error| Problem::new(Reason::InvalidSpec, error.to_string()))?;
         Ok(BucketGrant {
             bucket,

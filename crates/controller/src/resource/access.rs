@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_access_admin::grants::{Level, Place};
+use cairn_access_admin::grants::{BucketFolder, Level};
 use serde::Deserialize;
 
 use super::{Resource, Spec};
@@ -98,7 +98,7 @@ impl Spec for Access {
             );
         }
         for (index, reference) in self.buckets.iter().enumerate() {
-            Place::new("bucket", &reference.folder)
+            BucketFolder::new("bucket", &reference.folder)
                 .map_err(|error| format!("buckets[{index}].folder: {error}"))?;
         }
         self.check_entries()?;

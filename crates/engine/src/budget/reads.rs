@@ -11,9 +11,9 @@ use tokio::sync::Notify;
 use super::tally::{Counted, Tally};
 use super::{Budget, DISKS_MIN, Reservation, STRIPE_LEN_MAX, UNIT};
 
-/// Bytes in flight that each disk adds to a `Lane`. A hard disk reads them in a quarter of a second, even with a seek
+/// Bytes in flight that each disk adds to an `InFlightLimit`. A hard disk reads them in a quarter of a second, even with a seek
 /// for each cell. More would only wait in the memory of its node, and run into timeouts.
-const LANE_LEN_PER_DISK: usize = 16 * 1024 * 1024;
+const IN_FLIGHT_LEN_PER_DISK: usize = 16 * 1024 * 1024;
 
 /// Memory budget for data that has been read from disks but not yet consumed by clients.
 ///
@@ -28,7 +28,7 @@ const LANE_LEN_PER_DISK: usize = 16 * 1024 * 1024;
 /// - At most a fifth of the common budget is lent to connections, which keep it until their clients have read
 ///   the data. All other memory can be taken back from a slow client: see `Download`.
 ///
-/// Lock order: a lane, `cap`, `common`. The memory of a frame is released without any of them, so reads cannot
+/// Lock order: an in-flight limit, `cap`, `common`. The memory of a frame is released without any of them, so reads cannot
 /// deadlock.
 #[derive(Debug)]
 pub(crate) struct ReadBudget {
@@ -38,10 +38,10 @@ pub(crate) struct ReadBudget {
     /// Limit on the read memory that is lent to connections, from where it cannot be reclaimed.
     loans: Budget,
     frames: Budget,
-    first_lane: Budget,
-    later_lane: Budget,
+    first_limit: Budget,
+    later_limit: Budget,
     /// Limit on the frames in flight that are read instead of waiting for a turn: one `UNIT` for each disk.
-    frame_lane: Budget,
+    frame_limit: Budget,
     /// Bytes that downloads have requested from disks and not received.
     reading_bytes: Tally,
     disk_count: AtomicUsize,
@@ -56,7 +56,7 @@ pub(crate) struct ReadBudget {
 
 /// Limit on the bytes that are requested from disks and have not arrived, with its queue of waiting reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Lane {
+pub(crate) enum InFlightLimit {
     /// First read of each download, so that short downloads do not queue behind the turns of long ones.
     First,
     /// All other reads.
@@ -67,8 +67,8 @@ pub(crate) enum Lane {
 #[derive(Debug)]
 pub(crate) struct GrantedRead {
     pub(crate) memory: Reservation,
-    /// Room in a lane, to be dropped when the disks have replied; `None` if the read needs only one frame.
-    pub(crate) lane: Option<Reservation>,
+    /// Room in an in-flight limit, to be dropped when the disks have replied; `None` if the read needs only one frame.
+    pub(crate) limit: Option<Reservation>,
 }
 
 /// Wait for a `GrantedRead`, without a timeout. It keeps its place in the queue until it is dropped.
@@ -79,11 +79,11 @@ pub(crate) type Turn = Pin<Box<dyn Future<Output = GrantedRead> + Send + Sync>>;
 pub(crate) struct Shares {
     /// Even share of the memory among all downloads.
     pub(crate) memory: usize,
-    /// Even share of a lane among the downloads whose clients are waiting.
+    /// Even share of an in-flight limit among the downloads whose clients are waiting.
     pub(crate) in_flight: usize,
-    /// Size of a whole lane.
-    pub(crate) lane: usize,
-    /// Even share of a lane among all disks.
+    /// Size of a whole in-flight limit.
+    pub(crate) limit: usize,
+    /// Even share of an in-flight limit among all disks.
     pub(crate) per_disk: usize,
 }
 
@@ -95,9 +95,9 @@ impl ReadBudget {
             loans: common.cap(5),
             common: common.clone(),
             frames,
-            first_lane: Budget::new(0, Gauge::default()),
-            later_lane: Budget::new(0, Gauge::default()),
-            frame_lane: Budget::new(0, Gauge::default()),
+            first_limit: Budget::new(0, Gauge::default()),
+            later_limit: Budget::new(0, Gauge::default()),
+            frame_limit: Budget::new(0, Gauge::default()),
             reading_bytes: Tally::default(),
             disk_count: AtomicUsize::new(0),
             downloads: Tally::default(),
@@ -109,17 +109,17 @@ impl ReadBudget {
         budget
     }
 
-    /// Widens the lanes for this number of disks. Returns whether the number has changed.
+    /// Raises the in-flight limits for this number of disks. Returns whether the number has changed.
     pub(crate) fn set_disk_count(&self, count: usize) -> bool {
         if self.disk_count.load(Ordering::Relaxed) == count {
             return false;
         }
         self.disk_count.store(count, Ordering::Relaxed);
-        let len = LANE_LEN_PER_DISK.saturating_mul(count.max(DISKS_MIN));
+        let len = IN_FLIGHT_LEN_PER_DISK.saturating_mul(count.max(DISKS_MIN));
         let len = len.min(self.divided_len()) as u64;
-        self.first_lane.grow_to(len);
-        self.later_lane.grow_to(len);
-        self.frame_lane
+        self.first_limit.grow_to(len);
+        self.later_limit.grow_to(len);
+        self.frame_limit
             .grow_to((count.max(DISKS_MIN) * UNIT) as u64);
         true
     }
@@ -141,50 +141,55 @@ impl ReadBudget {
 
     /// Returns the limits of a download that does not count as waiting.
     pub(crate) fn shares(&self) -> Shares {
-        let lane = self.later_lane.len_bytes();
+        let limit = self.later_limit.len_bytes();
         Shares {
             memory: self.divided_len() / self.downloads.count().max(1),
-            in_flight: lane / (self.waiting_downloads.count() + 1),
-            lane,
-            per_disk: lane / self.disk_count.load(Ordering::Relaxed).max(1),
+            in_flight: limit / (self.waiting_downloads.count() + 1),
+            limit,
+            per_disk: limit / self.disk_count.load(Ordering::Relaxed).max(1),
         }
     }
 
     /// Grants a read of `bytes` if no other read waits, and a quarter of the memory for reads stays free.
-    pub(crate) fn try_take(&self, lane: Lane, bytes: usize) -> Option<GrantedRead> {
+    pub(crate) fn try_take(&self, limit: InFlightLimit, bytes: usize) -> Option<GrantedRead> {
         if bytes > self.spare_len() {
             return None;
         }
-        let lane = self.lane(lane).try_take(bytes)?;
+        let limit = self.limit(limit).try_take(bytes)?;
         let cap = self.cap.try_take(bytes)?;
         Some(GrantedRead {
             memory: self.common.try_take(bytes)?.capped_by(cap),
-            lane: Some(lane),
+            limit: Some(limit),
         })
     }
 
     /// Returns the turn for a read of `bytes`, which joins the queue when it is first polled. The turn counts as
-    /// blocked once it has room in its lane, has waited for memory for `patience`, and the disks have little to do.
-    pub(crate) fn turn(self: &Arc<Self>, lane: Lane, bytes: usize, patience: Duration) -> Turn {
+    /// blocked once it has room in its in-flight limit, has waited for memory for `patience`, and the disks have little to do.
+    pub(crate) fn turn(
+        self: &Arc<Self>,
+        limit: InFlightLimit,
+        bytes: usize,
+        patience: Duration,
+    ) -> Turn {
         let budget = Arc::clone(self);
         Box::pin(async move {
-            let lane = Some(budget.lane(lane).acquire(bytes).await);
+            let limit = Some(budget.limit(limit).acquire(bytes).await);
             let mut memory = pin!(async {
                 let cap = budget.cap.acquire(bytes).await;
                 budget.common.acquire(bytes).await.capped_by(cap)
             });
             loop {
                 if let Ok(memory) = tokio::time::timeout(patience, &mut memory).await {
-                    return GrantedRead { memory, lane };
+                    return GrantedRead { memory, limit };
                 }
-                if budget.reading_bytes.count() < budget.later_lane.len_bytes() / 4 {
+                if budget.reading_bytes.count() < budget.later_limit.len_bytes() / 4 {
                     break;
                 }
             }
             let _blocked = budget.blocked_turns.add(1);
             budget.turn_is_blocked.notify_waiters();
             let memory = memory.await;
-            GrantedRead { memory, lane }
+            GrantedRead { memory, limit }
         })
     }
 
@@ -193,16 +198,16 @@ impl ReadBudget {
     /// A download does not use its turn while it waits for a frame. Without the limit on these frames, they would fill
     /// the queues of slow disks, and the unused turns would keep the others blocked.
     pub(crate) async fn take_frame_if_blocked(&self, bytes: usize) -> GrantedRead {
-        let lane = loop {
+        let limit = loop {
             self.await_blocked_turn().await;
-            let lane = self.frame_lane.acquire(UNIT).await;
+            let limit = self.frame_limit.acquire(UNIT).await;
             if self.blocked_turns.count() > 0 {
-                break lane;
+                break limit;
             }
         };
         GrantedRead {
             memory: self.frames.acquire(bytes).await,
-            lane: Some(lane),
+            limit: Some(limit),
         }
     }
 
@@ -219,7 +224,7 @@ impl ReadBudget {
     pub(crate) async fn take_frame(&self, bytes: usize) -> GrantedRead {
         GrantedRead {
             memory: self.frames.acquire(bytes).await,
-            lane: None,
+            limit: None,
         }
     }
 
@@ -246,10 +251,10 @@ impl ReadBudget {
         self.cap.free_bytes().saturating_sub(kept_len)
     }
 
-    fn lane(&self, lane: Lane) -> &Budget {
-        match lane {
-            Lane::First => &self.first_lane,
-            Lane::Later => &self.later_lane,
+    fn limit(&self, limit: InFlightLimit) -> &Budget {
+        match limit {
+            InFlightLimit::First => &self.first_limit,
+            InFlightLimit::Later => &self.later_limit,
         }
     }
 }
@@ -259,7 +264,7 @@ impl GrantedRead {
     pub(crate) fn split(&mut self, bytes: usize) -> Self {
         Self {
             memory: self.memory.split(bytes),
-            lane: self.lane.as_mut().map(|lane| lane.split(bytes)),
+            limit: self.limit.as_mut().map(|limit| limit.split(bytes)),
         }
     }
 }
@@ -301,10 +306,10 @@ mod tests {
     async fn busy_disks_serve_turns_in_order_and_first_reads_at_once() {
         let budget = StripeBudget::new(128 * MIB as u64, Gauge::default());
         let reads = budget.reads();
-        let take = || reads.try_take(Lane::Later, STRIPE);
+        let take = || reads.try_take(InFlightLimit::Later, STRIPE);
         let mut started: Vec<_> = std::iter::from_fn(take).collect();
-        let mut first = reads.turn(Lane::Later, STRIPE, PATIENCE);
-        let mut second = reads.turn(Lane::Later, STRIPE, PATIENCE);
+        let mut first = reads.turn(InFlightLimit::Later, STRIPE, PATIENCE);
+        let mut second = reads.turn(InFlightLimit::Later, STRIPE, PATIENCE);
         let waiting = async {
             tokio::select! {
                 biased;
@@ -314,7 +319,9 @@ mod tests {
             }
         };
         assert!(tokio::time::timeout(10 * PATIENCE, waiting).await.is_err());
-        let new = reads.turn(Lane::First, STRIPE, PATIENCE).now_or_never();
+        let new = reads
+            .turn(InFlightLimit::First, STRIPE, PATIENCE)
+            .now_or_never();
         assert!(new.is_some());
         drop(new);
 
@@ -328,10 +335,14 @@ mod tests {
         let used = Gauge::default();
         let budget = StripeBudget::new(128 * MIB as u64, used.clone());
         let reads = budget.reads();
-        let take = || reads.turn(Lane::Later, STRIPE, PATIENCE).now_or_never();
+        let take = || {
+            reads
+                .turn(InFlightLimit::Later, STRIPE, PATIENCE)
+                .now_or_never()
+        };
         let mut kept: Vec<_> = std::iter::from_fn(take).map(|read| read.memory).collect();
         assert_eq!(kept.len(), 13);
-        let mut turn = reads.turn(Lane::Later, STRIPE, PATIENCE);
+        let mut turn = reads.turn(InFlightLimit::Later, STRIPE, PATIENCE);
         let mut frame = async || {
             tokio::select! {
                 _ = &mut turn => panic!("no memory is free"),

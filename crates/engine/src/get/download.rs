@@ -13,7 +13,7 @@ use super::blob::ReadSize;
 use super::pin::pin_during;
 use super::plan::{ReadPlan, ReadStep};
 use super::{Consumer, RangeReader};
-use crate::budget::Lane;
+use crate::budget::InFlightLimit;
 use crate::engine::SharedEngine;
 use crate::error::ReadError;
 
@@ -114,7 +114,7 @@ impl Download {
                 let Some(loan) = budget.try_lend(lent_len) else {
                     return Ok(None);
                 };
-                let Some(granted) = budget.try_take(Lane::First, read.len()) else {
+                let Some(granted) = budget.try_take(InFlightLimit::First, read.len()) else {
                     return Ok(None);
                 };
                 // Boxed because this future is large, and other downloads do not need it.

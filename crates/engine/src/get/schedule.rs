@@ -9,7 +9,7 @@ use super::joined::JoinedReads;
 use super::plan::ReadStep;
 use super::window::{BlobShape, ReadWindow};
 use super::{Consumer, ONGOING_DOWNLOAD_TIMEOUT, RangeReader};
-use crate::budget::{BudgetExhausted, GrantedRead, Lane};
+use crate::budget::{BudgetExhausted, GrantedRead, InFlightLimit};
 
 /// Number of started reads from which a download starts no further ones: HTTP/2 takes thousands of small requests at
 /// once for a flood, and closes the connection.
@@ -37,7 +37,7 @@ impl RangeReader {
         let reads = self.plan.peek_within(len_max);
         let len = total_len(&reads);
         if self.turn.is_none()
-            && let Some(granted) = budget.try_take(self.lane(), len)
+            && let Some(granted) = budget.try_take(self.limit(), len)
         {
             self.start_reads(blob, reads, granted);
             return Ok(());
@@ -104,10 +104,10 @@ impl RangeReader {
     async fn await_turn(&mut self, len: usize) -> GrantedRead {
         let frame_len = self.next_read_len(ReadSize::Frames(1));
         let is_frame = len <= frame_len;
-        let lane = self.lane();
+        let limit = self.limit();
         let budget = self.shared.stripe_budget.reads();
         let patience = self.shared.read_latency.hedge_after() + MEMORY_GRACE;
-        let new_turn = || budget.turn(lane, len, patience);
+        let new_turn = || budget.turn(limit, len, patience);
         let turn = self.turn.get_or_insert_with(new_turn);
         let frame = async {
             if is_frame {
@@ -144,7 +144,7 @@ impl RangeReader {
             return None;
         }
         let reads = self.plan.peek_within(batch_len);
-        let granted = budget.try_take(Lane::Later, total_len(&reads))?;
+        let granted = budget.try_take(InFlightLimit::Later, total_len(&reads))?;
         Some((reads, granted))
     }
 
@@ -177,11 +177,11 @@ impl RangeReader {
         self.reading_bytes + self.window.consuming_len()
     }
 
-    const fn lane(&self) -> Lane {
+    const fn limit(&self) -> InFlightLimit {
         if self.has_begun {
-            Lane::Later
+            InFlightLimit::Later
         } else {
-            Lane::First
+            InFlightLimit::First
         }
     }
 }

@@ -17,8 +17,9 @@ const HOLDING_TIME_MAX: Duration = Duration::from_secs(1);
 const MEASURED_LEN_MAX: usize = 8 * 1024 * 1024;
 const MEASURED_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// Number of times that a lane may be filled before a waiting download has its next turn. Turns are shortened to keep to
-/// it, down to a cell. With reads of a tenth of a second, a round then takes a fifth of the download's timeout.
+/// Number of times that an in-flight limit may be filled before a waiting download has its next turn. Turns are
+/// shortened to keep to it, down to a cell. With reads of a tenth of a second, a round then takes a fifth of the
+/// download's timeout.
 const FILLS_PER_ROUND: usize = 128;
 
 /// Time within which each waiting download should have a turn. Joined reads are shortened to keep to it.
@@ -152,7 +153,7 @@ impl ReadWindow {
             .min(limit)
             .min(self.batch_len(blob, shares))
             // Memory that is lent to connections may never return, but leaves this much.
-            .min(shares.lane / 2)
+            .min(shares.limit / 2)
     }
 
     /// Drops as much of the earlier measurements as the client has since `waited` for the disks. Otherwise a client
@@ -192,12 +193,12 @@ mod tests {
 
     /// Returns the shares with a budget of 256 MiB.
     fn shares(disks: usize, downloads: usize) -> Shares {
-        let lane = 39 * MIB;
+        let limit = 39 * MIB;
         Shares {
-            memory: lane / downloads,
-            in_flight: lane / downloads,
-            lane,
-            per_disk: lane / disks,
+            memory: limit / downloads,
+            in_flight: limit / downloads,
+            limit,
+            per_disk: limit / disks,
         }
     }
 

@@ -165,12 +165,13 @@ fn plan_groups(layout: &Layout, profile: Profile, live: &[Candidate]) -> Fallbac
     let existing = existing.map_or(&[][..], |pool| layout.active_groups(pool.id));
 
     let domains = FailureDomains::new(live);
-    let crowding = |members: &[DiskId]| domains.crowding(profile, members);
-    let worst = ideal.iter().map(|members| crowding(members)).max();
+    let concentration = |members: &[DiskId]| domains.concentration(profile, members);
+    let worst = ideal.iter().map(|members| concentration(members)).max();
     let live_ids: BTreeSet<_> = live.iter().map(|candidate| candidate.disk).collect();
     let is_usable = |group: &&PlacementGroup| {
         group.members.iter().all(|disk| live_ids.contains(disk))
-            && worst.is_some_and(|worst| !worst.is_clearly_better_than(&crowding(&group.members)))
+            && worst
+                .is_some_and(|worst| !worst.is_clearly_better_than(&concentration(&group.members)))
     };
     let usable: Vec<_> = layout.groups(existing).filter(is_usable).collect();
 

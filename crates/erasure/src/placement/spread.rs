@@ -16,7 +16,7 @@ pub struct FailureDomains {
 
 /// Concentration of a group's members in failure domains. Less is better; the first field matters most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Crowding {
+pub struct Concentration {
     /// Members beyond `m` in their node, host and zone, on the levels where the cluster can avoid that.
     excess: [usize; 3],
     /// Largest number of members on one node.
@@ -25,7 +25,7 @@ pub struct Crowding {
     pairs: [usize; 3],
 }
 
-impl Crowding {
+impl Concentration {
     /// Whether no spread is clearly better than this one.
     pub fn is_harmless(&self) -> bool {
         self.excess == [0; 3] && self.members_per_node <= 1
@@ -61,24 +61,27 @@ impl FailureDomains {
     }
 
     /// Rates a group. Unknown disks share nothing. Cost: quadratic in the number of members.
-    pub fn crowding(&self, profile: Profile, members: &[DiskId]) -> Crowding {
+    pub fn concentration(&self, profile: Profile, members: &[DiskId]) -> Concentration {
         let limits = self.limits.get(&profile);
         let limits = limits.map_or([usize::MAX; 3], |limits| limits.0);
-        let mut crowding = Crowding {
+        let mut concentration = Concentration {
             excess: [0; 3],
             members_per_node: 0,
             pairs: [0; 3],
         };
         for earlier in self.earlier_neighbors(members) {
             let [on_node, ..] = earlier;
-            crowding.members_per_node = crowding.members_per_node.max(on_node + 1);
-            let sums = crowding.excess.iter_mut().zip(&mut crowding.pairs);
+            concentration.members_per_node = concentration.members_per_node.max(on_node + 1);
+            let sums = concentration
+                .excess
+                .iter_mut()
+                .zip(&mut concentration.pairs);
             for ((excess, pairs), (earlier, limit)) in sums.zip(earlier.into_iter().zip(limits)) {
                 *excess += usize::from(earlier >= limit);
                 *pairs += earlier;
             }
         }
-        crowding
+        concentration
     }
 
     /// Returns the largest number of members in one node, one host and one zone.

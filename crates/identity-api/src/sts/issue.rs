@@ -44,7 +44,9 @@ pub(super) async fn issue(
     let (details, duration) = request.resolve(directory, account)?;
     let caller = match &source {
         SessionSource::Signer(signer) => signer.credential.identity.subject_arn().to_string(),
-        SessionSource::Federation(origin) => format!("{} {}", origin.provider, origin.subject),
+        SessionSource::Federation(provenance) => {
+            format!("{} {}", provenance.provider, provenance.subject)
+        }
     };
     if !api.sts.sessions.permits(&caller) {
         return Err(QueryError::new(ErrorCode::Throttling, "Rate exceeded"));

@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use cairn_federation::{LDAP_PROVIDER, LoginError};
-use cairn_identity::{Directory, FederatedOrigin, Role, SessionSource, Signer, Tag};
+use cairn_identity::{Directory, FederatedProvenance, Role, SessionSource, Signer, Tag};
 use cairn_policy::authorization::TrustCaller;
 use cairn_policy::context::Value;
 use cairn_policy::{Provider, WebIdentity};
@@ -36,14 +36,14 @@ impl IdentityApi {
         signer: &'a Signer,
     ) -> BoxFuture<'a, Result<(), SessionCheckError>> {
         Box::pin(async move {
-            let Some(origin) = signer
+            let Some(provenance) = signer
                 .federation()
-                .filter(|origin| origin.provider == LDAP_PROVIDER)
+                .filter(|provenance| provenance.provider == LDAP_PROVIDER)
             else {
                 return Ok(());
             };
             let ldap = self.sts.federation.ldap().ok_or(SessionCheckError::Ended)?;
-            let (id, name) = origin
+            let (id, name) = provenance
                 .subject
                 .split_once(' ')
                 .ok_or(SessionCheckError::Ended)?;
@@ -98,7 +98,7 @@ pub(super) async fn run(api: &IdentityApi, call: &Call<'_>) -> Result<Reply, Que
     let applicant = Applicant::new(TrustCaller::Web(&caller), call, &request);
     let directory = api.identities.current().await?;
     let role = first_admitting(&applicant, &directory, roles)?;
-    let source = SessionSource::Federation(FederatedOrigin {
+    let source = SessionSource::Federation(FederatedProvenance {
         provider: LDAP_PROVIDER.to_owned(),
         name: LDAP_PROVIDER.to_owned(),
         subject: format!("{} {}", user.id, user.name),

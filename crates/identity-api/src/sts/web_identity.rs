@@ -1,7 +1,7 @@
 //! `AssumeRoleWithWebIdentity`: a session of a role, for the holder of an OIDC provider's token.
 
 use cairn_federation::{Provider, TokenError, WebIdentity, WebToken};
-use cairn_identity::{Directory, FederatedOrigin, OidcProvider, SessionSource, Tag};
+use cairn_identity::{Directory, FederatedProvenance, OidcProvider, SessionSource, Tag};
 use cairn_policy::authorization::TrustCaller;
 use cairn_policy::{Arn, ArnKind, Convention};
 
@@ -58,7 +58,7 @@ pub(super) async fn run(api: &IdentityApi, call: &Call<'_>) -> Result<Reply, Que
 
     claims.retain(|claim| SESSION_CLAIMS.contains(&claim.key.as_str()));
     request.details.claims = claims;
-    let source = SessionSource::Federation(FederatedOrigin {
+    let source = SessionSource::Federation(FederatedProvenance {
         provider: provider_id.to_owned(),
         name: name.to_owned(),
         subject: verified.subject.clone(),

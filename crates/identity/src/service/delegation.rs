@@ -32,11 +32,11 @@ struct Delegation {
 impl Signer {
     /// Returns a delegation of the signer's permissions.
     pub fn delegation(&self) -> String {
-        let key = self.basis.origin().key.as_ref();
+        let key = self.basis.provenance().key.as_ref();
         let mut session = self.basis.token().map(|token| token.content.clone());
         if let Some(session) = &mut session {
             session.secret = String::new();
-            session.origin.key = None;
+            session.provenance.key = None;
         }
         let user_id = key.and_then(|key| key.user_id.clone());
         let key_policy = self.key_terms().and_then(|terms| terms.policy.clone());
@@ -56,7 +56,7 @@ impl IdentityService {
             issued_ms: self.now().as_millis(),
             ..Token::default()
         };
-        session.origin.roles.push(role.entity.id.clone());
+        session.provenance.roles.push(role.entity.id.clone());
         session_name.clone_into(&mut session.details.name);
         let delegation = Delegation {
             session: Some(session),
@@ -84,13 +84,13 @@ impl IdentityService {
             let user = resolver.read_active::<User>(id);
             holder = Holder::User(user.filter(|user| !user.is_suspended)?);
         }
-        if let Some(Token { origin, .. }) = &session {
-            if let Some(login) = &origin.federation
+        if let Some(Token { provenance, .. }) = &session {
+            if let Some(login) = &provenance.federation
                 && !self.config().configured_providers.contains(&login.provider)
             {
                 resolver.read_active::<OidcProvider>(&login.provider)?;
             }
-            for id in &origin.roles {
+            for id in &provenance.roles {
                 holder = Holder::Role(resolver.read_active(id)?);
             }
         }

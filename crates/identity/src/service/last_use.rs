@@ -106,11 +106,11 @@ impl IdentityService {
 
 /// Returns the id of the user and its access key id, or twice the id of the role.
 fn used_ids(signer: &Signer) -> Option<(&str, &str)> {
-    let origin = signer.basis.origin();
+    let provenance = signer.basis.provenance();
     if signer.session().is_some() {
-        return origin.roles.last().map(|id| (id.as_str(), id.as_str()));
+        return provenance.roles.last().map(|id| (id.as_str(), id.as_str()));
     }
-    Some((signer.user_id()?, &origin.key.as_ref()?.access_key))
+    Some((signer.user_id()?, &provenance.key.as_ref()?.access_key))
 }
 
 fn is_due(stored: Option<&LastUse>, time_ms: u64) -> bool {

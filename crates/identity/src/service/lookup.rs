@@ -6,7 +6,7 @@ use cairn_keys::KeyError;
 use cairn_policy::{Credential, Identity, SecretKey};
 
 use super::signer::{Basis, OpenedToken};
-use super::{IdentityService, Signer, origin};
+use super::{IdentityService, Signer, provenance};
 use crate::resolve::Resolver;
 use crate::token::{Token, check_key_version};
 use crate::{AccessKey, Directory, IdentityError, KeyPair, LookupError, User, key_pair};
@@ -53,7 +53,7 @@ impl IdentityService {
             let access_key = earlier.access_key().ok_or(LookupError::UnknownKey)?;
             self.signer(access_key, None).await?
         };
-        let is_same = signer.basis.origin().key == earlier.basis.origin().key;
+        let is_same = signer.basis.provenance().key == earlier.basis.provenance().key;
         is_same.then_some(signer).ok_or(LookupError::UnknownKey)
     }
 
@@ -134,7 +134,7 @@ impl IdentityService {
     fn is_unchanged(&self, directory: &Directory, signer: &Signer) -> bool {
         let root_key = signer
             .basis
-            .origin()
+            .provenance()
             .key
             .as_ref()
             .filter(|key| key.user_id.is_none());
@@ -222,7 +222,7 @@ impl IdentityService {
         if let Some(secret) = self.root_secret(directory, access_key) {
             return Ok((
                 secret.clone(),
-                Basis::of_key(origin::of_root_key(access_key, secret)),
+                Basis::of_key(provenance::of_root_key(access_key, secret)),
             ));
         }
         let active = directory
@@ -232,7 +232,7 @@ impl IdentityService {
         let secret = key_pair::open(self.cluster_keys(), user, key)
             .await
             .map_err(IdentityError::from)?;
-        Ok((secret, Basis::of_key(self.key_origin(user, key)?)))
+        Ok((secret, Basis::of_key(self.key_provenance(user, key)?)))
     }
 
     fn resolve(
@@ -244,7 +244,7 @@ impl IdentityService {
             Basis::Key(_) => LookupError::UnknownKey,
             Basis::Session(_) => LookupError::InvalidToken,
         };
-        let holder = self.holder(resolver, basis.origin())?.ok_or(revoked)?;
+        let holder = self.holder(resolver, basis.provenance())?.ok_or(revoked)?;
         let token = basis.token().map(|token| &token.content);
         Ok(Arc::new(resolver.identity(holder, token)?))
     }

@@ -9,8 +9,8 @@ use cairn_types::time::Timestamp;
 use futures::future::BoxFuture;
 
 use super::{IdentityService, Signer};
-use crate::token::{Origin, TOKEN_LEN_MAX, Token};
-use crate::{FederatedOrigin, IdentityError, KeyPair, Role, SessionDetails};
+use crate::token::{Provenance, TOKEN_LEN_MAX, Token};
+use crate::{FederatedProvenance, IdentityError, KeyPair, Role, SessionDetails};
 
 /// Requester of a session. The session ends with the key, user, roles and provider behind the requester.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub enum SessionSource<'a> {
     /// Sender of a request whose signature has been verified.
     Signer(&'a Signer),
     /// User whose login at a provider has been verified.
-    Federation(FederatedOrigin),
+    Federation(FederatedProvenance),
 }
 
 /// Identity that a session acts as.
@@ -66,7 +66,7 @@ impl IdentityService {
                 }
                 SessionSource::Federation(_) => None,
             };
-            let origin = origin(source, subject).ok_or(IdentityError::SessionRefused)?;
+            let provenance = provenance(source, subject).ok_or(IdentityError::SessionRefused)?;
             let sealing_key = self.cluster_keys().identity_key().await?;
             let directory = self.current().await?;
             let key = KeyPair::with_prefix("ASIA");
@@ -74,7 +74,7 @@ impl IdentityService {
             let end_ms = now.plus_millis(millis(duration)).as_millis();
             let content = Token {
                 secret: key.secret.expose().to_owned(),
-                origin,
+                provenance,
                 details,
                 issued_ms: now.as_millis(),
                 expires_ms: end_ms.min(key_end_ms.unwrap_or(end_ms)) / 1000 * 1000,
@@ -88,7 +88,7 @@ impl IdentityService {
             }
             let mut resolver = self.resolver(&directory);
             let holder = self
-                .holder(&mut resolver, &content.origin)?
+                .holder(&mut resolver, &content.provenance)?
                 .ok_or(IdentityError::SessionRefused)?;
             Ok(IssuedSession {
                 key,
@@ -101,25 +101,26 @@ impl IdentityService {
     }
 }
 
-/// Returns the origin of a new session. Only a long-term key can get a session without a role, because
+/// Returns the provenance of a new session. Only a long-term key can get a session without a role, because
 /// otherwise a session could shed its policies and its end.
-fn origin(source: SessionSource<'_>, subject: SessionSubject<'_>) -> Option<Origin> {
-    let (mut origin, is_long_term) = match source {
-        SessionSource::Signer(signer) => {
-            (signer.basis.origin().clone(), signer.session().is_none())
-        }
+fn provenance(source: SessionSource<'_>, subject: SessionSubject<'_>) -> Option<Provenance> {
+    let (mut provenance, is_long_term) = match source {
+        SessionSource::Signer(signer) => (
+            signer.basis.provenance().clone(),
+            signer.session().is_none(),
+        ),
         SessionSource::Federation(login) => (
-            Origin {
+            Provenance {
                 federation: Some(login),
-                ..Origin::default()
+                ..Provenance::default()
             },
             false,
         ),
     };
     let SessionSubject::Role(role) = subject else {
-        return is_long_term.then_some(origin);
+        return is_long_term.then_some(provenance);
     };
-    origin.roles.retain(|id| *id != role.entity.id);
-    origin.roles.push(role.entity.id.clone());
-    Some(origin)
+    provenance.roles.retain(|id| *id != role.entity.id);
+    provenance.roles.push(role.entity.id.clone());
+    Some(provenance)
 }

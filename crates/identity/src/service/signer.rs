@@ -8,8 +8,8 @@ use cairn_runtime::slots::Claimant;
 use cairn_types::time::Timestamp;
 
 use crate::resolve::Dependency;
-use crate::token::{KeyOrigin, Origin, Token};
-use crate::{Directory, FederatedOrigin, KeyTerms, SessionDetails};
+use crate::token::{KeyProvenance, Provenance, Token};
+use crate::{Directory, FederatedProvenance, KeyTerms, SessionDetails};
 
 /// Holder of a long-term key or a session, with its permissions at one version of the directory. It proves
 /// nothing until the signature of the request has been verified.
@@ -28,7 +28,7 @@ pub struct Signer {
 /// Part of a signer that does not depend on the directory.
 #[derive(Clone)]
 pub(super) enum Basis {
-    Key(Box<Origin>),
+    Key(Box<Provenance>),
     Session(Box<OpenedToken>),
 }
 
@@ -42,17 +42,17 @@ pub(super) struct OpenedToken {
 }
 
 impl Basis {
-    pub(super) fn of_key(key: KeyOrigin) -> Self {
-        Self::Key(Box::new(Origin {
+    pub(super) fn of_key(key: KeyProvenance) -> Self {
+        Self::Key(Box::new(Provenance {
             key: Some(key),
-            ..Origin::default()
+            ..Provenance::default()
         }))
     }
 
-    pub(super) fn origin(&self) -> &Origin {
+    pub(super) fn provenance(&self) -> &Provenance {
         match self {
-            Self::Key(origin) => origin,
-            Self::Session(token) => &token.content.origin,
+            Self::Key(provenance) => provenance,
+            Self::Session(token) => &token.content.provenance,
         }
     }
 
@@ -82,25 +82,25 @@ impl Signer {
     }
 
     pub(super) fn root(access_key: &str, credential: Credential) -> Self {
-        let key = super::origin::of_root_key(access_key, &credential.secret);
+        let key = super::provenance::of_root_key(access_key, &credential.secret);
         Self::new(credential, Basis::of_key(key), None, Vec::new())
     }
 
     /// Returns the id of the user, or of the account's root, that the key or session acts for; `None` for the
     /// cluster's root user and for role sessions.
     pub fn user_id(&self) -> Option<&str> {
-        let origin = self.basis.origin();
-        origin
+        let provenance = self.basis.provenance();
+        provenance
             .key
             .as_ref()
-            .filter(|_| origin.roles.is_empty())?
+            .filter(|_| provenance.roles.is_empty())?
             .user_id
             .as_deref()
     }
 
     /// Returns the long-term access key that signs, or that began the session's chain.
     pub fn access_key(&self) -> Option<&str> {
-        Some(&self.basis.origin().key.as_ref()?.access_key)
+        Some(&self.basis.provenance().key.as_ref()?.access_key)
     }
 
     /// Returns the terms of the long-term access key that signs, or that began the session's chain.
@@ -109,8 +109,8 @@ impl Signer {
     }
 
     /// Returns the login that began the session's chain, if it began at an identity provider.
-    pub fn federation(&self) -> Option<&FederatedOrigin> {
-        self.basis.origin().federation.as_ref()
+    pub fn federation(&self) -> Option<&FederatedProvenance> {
+        self.basis.provenance().federation.as_ref()
     }
 
     /// Returns the parameters of the session; `None` for a long-term key.
@@ -125,10 +125,10 @@ impl Signer {
         if identity.acts_for_cluster_root() && !identity.has_policies() {
             return Claimant::Operator;
         }
-        let origin = self.basis.origin();
-        let user = origin.key.as_ref().and_then(|key| key.user_id.clone());
+        let provenance = self.basis.provenance();
+        let user = provenance.key.as_ref().and_then(|key| key.user_id.clone());
         let login = || {
-            let login = origin.federation.as_ref()?;
+            let login = provenance.federation.as_ref()?;
             Some(format!("{} {}", login.provider, login.subject))
         };
         Claimant::User(

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_identity::{
-    FederatedOrigin, IdentityError, IdentityService, IssuedSession, KeyTerms, LookupError,
+    FederatedProvenance, IdentityError, IdentityService, IssuedSession, KeyTerms, LookupError,
     OidcProvider, Role, SessionDetails, SessionSource, SessionSubject, Signer, User,
 };
 use cairn_policy::SecretKey;
@@ -222,9 +222,9 @@ async fn session_ends_with_its_provider() {
     let stored: OidcProvider = cluster.create("idp").await;
     let mut sessions = Vec::new();
     for provider in [stored.entity.id.clone(), "configured".to_owned()] {
-        let login = SessionSource::Federation(FederatedOrigin {
+        let login = SessionSource::Federation(FederatedProvenance {
             provider,
-            ..FederatedOrigin::default()
+            ..FederatedProvenance::default()
         });
         let session = issue(&cluster, login, SessionSubject::Role(&role))
             .await

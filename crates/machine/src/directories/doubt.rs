@@ -65,10 +65,10 @@ pub(super) fn partial_copy(missing: &str) -> String {
     )
 }
 
-/// Whether even the newest roster lacks a step that one of the present directories once had.
+/// Whether even the newest roster lacks a revision that one of the present directories once had.
 pub(super) fn is_old_copy(roster: &Roster, witness: &Roster) -> bool {
     let present = roster.directories.iter().filter(|one| one.is_present());
-    let mut received = present.filter_map(|one| witness.entry_of(one)?.step);
+    let mut received = present.filter_map(|one| witness.entry_of(one)?.revision);
     !roster.lineage.continues(&witness.lineage)
-        && received.any(|step| !roster.lineage.contains(step))
+        && received.any(|revision| !roster.lineage.contains(revision))
 }

@@ -65,9 +65,9 @@ impl Relation {
         if own.has_given_up(found) {
             return Self::GivenUp;
         }
-        let have_steps = own.lineage.is_settled() && found.lineage.is_settled();
-        let is_earlier =
-            own.lineage.continues(&found.lineage) || (!have_steps && is_earlier_by_era(found, own));
+        let have_revisions = own.lineage.is_settled() && found.lineage.is_settled();
+        let is_earlier = own.lineage.continues(&found.lineage)
+            || (!have_revisions && is_earlier_by_era(found, own));
         if !is_earlier || found.has_given_up(own) {
             Self::Diverged
         } else if found.era < own.era {
@@ -86,7 +86,7 @@ impl Relation {
     }
 }
 
-/// Compares rosters of which one is from a release without steps.
+/// Compares rosters of which one is from a release without revisions.
 fn is_earlier_by_era(found: &Roster, own: &Roster) -> bool {
     if found.lineage.is_copy() || own.lineage.is_copy() {
         return false;
@@ -145,7 +145,7 @@ impl<'a> Histories<'a> {
             }
         }
         if let [newest] = sides[..] {
-            // This machine's directories may have had changes since their last step, which the newest lack.
+            // This machine's directories may have had changes since their last revision, which the newest lack.
             let overtaken = |side: &&Side<'a>| {
                 side.is_own
                     && !side.covers(&newest)

@@ -1,7 +1,7 @@
 //! Chain of random ids, by which one copy of the roster shows whether it descends from another.
 //!
-//! A server takes a *step* when it starts or stops, and when it goes on with other directories or replicas. Two
-//! servers that go on from the same state thus take different steps.
+//! A server adds a *revision* when it starts or stops, and when it goes on with other directories or replicas. Two
+//! servers that go on from the same state thus add different revisions.
 
 use std::collections::BTreeSet;
 
@@ -9,59 +9,61 @@ use cairn_runtime::random;
 use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// Number of recent steps that are kept: those of at least 50 restarts. An older copy of a directory counts
+/// Number of recent revisions that are kept: those of at least 50 restarts. An older copy of a directory counts
 /// as another history.
-const STEPS_MAX: usize = 200;
+const REVISIONS_MAX: usize = 200;
 
-/// Number of the low bits of a step that are random. The higher bits are the seconds since 1970.
+/// Number of the low bits of a revision that are random. The higher bits are the seconds since 1970.
 const RANDOM_BITS: u32 = 30;
 
-/// Id of a step. Its time is only for messages, because clocks may be wrong.
+/// Id of a revision. Its time is only for messages, because clocks may be wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Step(u64);
+pub(crate) struct Revision(u64);
 
-/// Steps of one history. Rosters of earlier releases have none.
+/// Revisions of one history. Rosters of earlier releases have none.
 ///
-/// A step is first stored in all directories, and then *settled* by a second write. No change depends on a step
+/// A revision is first stored in all directories, and then *settled* by a second write. No change depends on a revision
 /// before that, so a crash between two writes leaves no directory that seems to have gone on alone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Lineage {
-    /// Steps in the order in which they were taken.
-    steps: Vec<Step>,
-    /// Newest settled step.
-    settled: Option<Step>,
-    /// First step of a copied store. The original may have gone on without a step, so no earlier step counts.
-    copied: Option<Step>,
-    /// Steps that the original had taken when the store was copied.
-    inherited: Vec<Step>,
-    /// Steps of other histories that an operator has given up.
-    given_up: Vec<Step>,
+    /// Revisions in the order in which they were added.
+    #[serde(rename = "steps")]
+    revisions: Vec<Revision>,
+    /// Newest settled revision.
+    settled: Option<Revision>,
+    /// First revision of a copied store. The original may have gone on without a revision, so no earlier revision counts.
+    copied: Option<Revision>,
+    /// Revisions that the original had added when the store was copied.
+    inherited: Vec<Revision>,
+    /// Revisions of other histories that an operator has given up.
+    given_up: Vec<Revision>,
 }
 
 impl Lineage {
-    /// Appends a step, and returns it.
-    pub(super) fn advance(&mut self, now: Timestamp, is_copy: bool) -> Step {
+    /// Appends a revision, and returns it.
+    pub(super) fn advance(&mut self, now: Timestamp, is_copy: bool) -> Revision {
         let seconds = now.as_millis() / 1000;
-        let step = Step((seconds << RANDOM_BITS) | (random::u64() >> (u64::BITS - RANDOM_BITS)));
-        self.steps.push(step);
+        let revision =
+            Revision((seconds << RANDOM_BITS) | (random::u64() >> (u64::BITS - RANDOM_BITS)));
+        self.revisions.push(revision);
         if is_copy {
-            self.copied = Some(step);
+            self.copied = Some(revision);
         }
-        step
+        revision
     }
 
-    /// Settles the last step, and forgets old ones. Each of `received` is kept with its successor, which a
+    /// Settles the last revision, and forgets old ones. Each of `received` is kept with its successor, which a
     /// directory may have got just before it went away.
-    pub(super) fn settle(&mut self, received: &BTreeSet<Step>) {
-        self.settled = self.steps.last().copied();
+    pub(super) fn settle(&mut self, received: &BTreeSet<Revision>) {
+        self.settled = self.revisions.last().copied();
         if let first @ 1.. = self.position(self.copied) {
-            self.inherited = self.steps.drain(..first).collect();
+            self.inherited = self.revisions.drain(..first).collect();
         }
-        let mut excess = self.steps.len().saturating_sub(STEPS_MAX);
+        let mut excess = self.revisions.len().saturating_sub(REVISIONS_MAX);
         let mut follows_received = false;
-        self.steps.retain(|step| {
-            let is_received = received.contains(step);
+        self.revisions.retain(|revision| {
+            let is_received = received.contains(revision);
             let is_kept = excess == 0 || is_received || follows_received;
             follows_received = is_received;
             excess = excess.saturating_sub(1);
@@ -75,54 +77,63 @@ impl Lineage {
 
     /// Whether the store has gone on as a copy of another one.
     pub(super) fn is_copy(&self) -> bool {
-        self.is_settled() && self.copied.is_some() && self.copied == self.steps.first().copied()
+        self.is_settled() && self.copied.is_some() && self.copied == self.revisions.first().copied()
     }
 
-    /// Whether `other` has taken no step since this store was copied from it.
+    /// Whether `other` has added no revision since this store was copied from it.
     pub(super) fn is_copy_of(&self, other: &Self) -> bool {
         match other.settled {
-            Some(step) => self.inherited.contains(&step),
+            Some(revision) => self.inherited.contains(&revision),
             None => self.is_copy(),
         }
     }
 
-    pub(super) fn contains(&self, step: Step) -> bool {
-        self.steps.contains(&step)
+    pub(super) fn contains(&self, revision: Revision) -> bool {
+        self.revisions.contains(&revision)
     }
 
-    /// Whether this history includes all settled steps of `earlier`, which must have steps.
+    /// Whether this history includes all settled revisions of `earlier`, which must have revisions.
     pub(super) fn continues(&self, earlier: &Self) -> bool {
-        let mut newest = earlier.steps.iter().skip(earlier.position(earlier.settled));
-        newest.any(|step| self.contains(*step))
+        let mut newest = earlier
+            .revisions
+            .iter()
+            .skip(earlier.position(earlier.settled));
+        newest.any(|revision| self.contains(*revision))
     }
 
     /// Records that an operator has given up `other`, as far as it has come.
     pub(super) fn give_up(&mut self, other: &Self) {
         if self.continues(other) && !other.continues(self) {
-            // The other history may have had changes since its last step.
-            self.steps.retain(|step| !other.contains(*step));
+            // The other history may have had changes since its last revision.
+            self.revisions.retain(|revision| !other.contains(*revision));
         }
-        let foreign = other.steps.iter().filter(|step| !self.steps.contains(step));
+        let foreign = other
+            .revisions
+            .iter()
+            .filter(|revision| !self.revisions.contains(revision));
         self.given_up.extend(foreign);
         self.given_up
-            .drain(..self.given_up.len().saturating_sub(STEPS_MAX));
+            .drain(..self.given_up.len().saturating_sub(REVISIONS_MAX));
     }
 
     pub(super) fn has_given_up(&self, other: &Self) -> bool {
         other
             .settled
-            .is_some_and(|step| self.given_up.contains(&step) && !self.contains(step))
+            .is_some_and(|revision| self.given_up.contains(&revision) && !self.contains(revision))
     }
 
-    /// Returns the time of the last common step in milliseconds since 1970, if there is one.
+    /// Returns the time of the last common revision in milliseconds since 1970, if there is one.
     pub(super) fn parted_ms(&self, other: &Self) -> Option<u64> {
-        let common = self.steps.iter().rfind(|step| other.contains(**step))?;
+        let common = self
+            .revisions
+            .iter()
+            .rfind(|revision| other.contains(**revision))?;
         Some((common.0 >> RANDOM_BITS) * 1000)
     }
 
-    /// Returns the index of a step, or else 0.
-    fn position(&self, step: Option<Step>) -> usize {
-        let position = self.steps.iter().position(|one| Some(*one) == step);
+    /// Returns the index of a revision, or else 0.
+    fn position(&self, revision: Option<Revision>) -> usize {
+        let position = self.revisions.iter().position(|one| Some(*one) == revision);
         position.unwrap_or(0)
     }
 }
@@ -171,18 +182,18 @@ mod tests {
     }
 
     #[test]
-    fn directory_may_be_away_for_any_number_of_steps() {
+    fn directory_may_be_away_for_any_number_of_revisions() {
         let known = after(&Lineage::default());
         let away = after(&known);
         let forgotten = after(&away);
         let mut lineage = forgotten.clone();
-        for _ in 0..2 * STEPS_MAX {
+        for _ in 0..2 * REVISIONS_MAX {
             lineage.advance(NOW, false);
             lineage.settle(&known.settled.into_iter().collect());
         }
         assert!(lineage.continues(&known) && lineage.continues(&away));
         assert!(!lineage.continues(&forgotten));
-        assert_eq!(lineage.steps.len(), STEPS_MAX + 2);
+        assert_eq!(lineage.revisions.len(), REVISIONS_MAX + 2);
     }
 
     #[test]

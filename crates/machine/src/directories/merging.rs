@@ -36,7 +36,7 @@ pub(super) fn merge(roster: &Roster, found: &[Contents], replaces_lost: bool) ->
     for directory in merged.iter_mut().filter(|one| one.is_present()) {
         if let Some(listed) = roster.entry_of(directory) {
             directory.is_removed = listed.is_removed;
-            directory.step = listed.step;
+            directory.revision = listed.revision;
         }
     }
     // Each other directory stands for a lost one. The surest matches are made first.

@@ -101,7 +101,11 @@ pub(super) fn are_in_usual_place(roster: &Roster, found: &[Contents], state: &Pa
 /// Whether the directory at `path`, with the roster `found`, was copied like those of the store `own`, but has been
 /// absent from all its starts. The original of that directory has the same roster, and must stay out. Blocks.
 pub(super) fn is_late_copy(path: &Path, found: &Roster, own: &Roster) -> bool {
-    let is_awaited = |entry: &&Directory| entry.step.is_none_or(|step| !own.lineage.contains(step));
+    let is_awaited = |entry: &&Directory| {
+        entry
+            .revision
+            .is_none_or(|revision| !own.lineage.contains(revision))
+    };
     let is_copied_here = |entry: &Directory| {
         let here = Directory {
             path: path.to_owned(),

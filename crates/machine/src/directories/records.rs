@@ -36,12 +36,12 @@ pub(super) struct Copies {
     shared: SharedRoster,
     /// Whether a directory is at another path than the roster had.
     has_moved: bool,
-    /// Whether the next step is the first of a copied store.
+    /// Whether the next revision is the first of a copied store.
     is_new_copy: bool,
     /// Whether the directories are where the store has run before, so that they are no trial beside it.
     is_in_usual_place: bool,
-    /// Participants at the last step; `None` if a step is due even without a change of participants.
-    last_step: Option<Participants>,
+    /// Participants at the last revision; `None` if a revision is due even without a change of participants.
+    last_revision: Option<Participants>,
     /// Generation of the last attempt to write the witness.
     attempted: u64,
     /// Generation of the copy in each directory, if it is known.
@@ -68,7 +68,7 @@ impl Copies {
             (_, Some(witness)) => !origin::has_moved(witness, found),
             (_, None) => false,
         };
-        // A witness does not count if it has missed a step, or if it describes the original in another place.
+        // A witness does not count if it has missed a revision, or if it describes the original in another place.
         let witness = witness.filter(|witness| {
             let is_behind = roster.lineage.is_settled()
                 && !witness.lineage.continues(&roster.lineage)
@@ -148,7 +148,7 @@ impl Directories {
         let ids: BTreeSet<u64> = running.iter().map(|node| node.get()).collect();
         let witness = self.copies.witness.as_ref();
         let Some(doubt) = Doubt::find(&self.roster, witness, &ids, is_half) else {
-            // The replicas have the changes of all steps, even if their directories have failed to store some.
+            // The replicas have the changes of all revisions, even if their directories have failed to store some.
             if let Some(witness) = &self.copies.witness
                 && witness.lineage.continues(&self.roster.lineage)
                 && !self.roster.lineage.continues(&witness.lineage)
@@ -179,7 +179,7 @@ impl Directories {
         self.roster.era = now.as_millis().max(witness.era.max(self.roster.era) + 1);
         self.roster.holders = ids;
         self.roster.due_history = Some(NewHistory::AcceptedOutdated);
-        self.copies.last_step = None;
+        self.copies.last_revision = None;
         Ok(())
     }
 
@@ -201,7 +201,7 @@ impl Directories {
         }
     }
 
-    /// Stores the roster wherever it is not up to date, with a step if other directories or replicas are in use now.
+    /// Stores the roster wherever it is not up to date, with a revision if other directories or replicas are in use now.
     /// A directory that fails gets it from a later call.
     ///
     /// # Errors
@@ -221,27 +221,31 @@ impl Directories {
                 .collect(),
             holders: self.roster.holders.clone(),
         });
-        if used != self.copies.last_step {
+        if used != self.copies.last_revision {
             let is_copy = std::mem::take(&mut self.copies.is_new_copy);
             let now = SystemClock::shared().now();
-            let step = self.roster.lineage.advance(now, is_copy);
+            let revision = self.roster.lineage.advance(now, is_copy);
             self.store_copies().await?;
             for directory in &mut self.roster.directories {
                 let stored = self.copies.generations.get(&directory.path);
                 if directory.is_present() && stored == Some(&self.roster.generation) {
-                    directory.step = Some(step);
+                    directory.revision = Some(revision);
                 }
             }
-            let received = self.roster.directories.iter().filter_map(|one| one.step);
+            let received = self
+                .roster
+                .directories
+                .iter()
+                .filter_map(|one| one.revision);
             self.roster.lineage.settle(&received.collect());
-            self.copies.last_step = used;
+            self.copies.last_revision = used;
         }
         self.store_copies().await
     }
 
-    /// Takes the last step of a run, by which its end differs from a snapshot that was made during it.
+    /// Adds the last revision of a run, by which its end differs from a snapshot that was made during it.
     pub(crate) async fn record_stop(&mut self) {
-        self.copies.last_step = None;
+        self.copies.last_revision = None;
         self.roster.is_stopped = true;
         if let Err(error) = self.store_roster().await {
             tracing::warn!(error = format!("{error:#}"), "failed to record the stop");

@@ -15,7 +15,7 @@ use rustix::fs::{Mode, OFlags};
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::histories::Fork;
-use super::lineage::{Lineage, Step};
+use super::lineage::{Lineage, Revision};
 use super::origin::Inode;
 
 /// Name of the file in each directory.
@@ -41,11 +41,11 @@ pub(crate) struct Roster {
     pub(crate) holders: BTreeSet<u64>,
     pub(crate) directories: Vec<Directory>,
     pub(crate) lineage: Lineage,
-    /// Eras of the rosters without steps that an operator has given up.
+    /// Eras of the rosters without revisions that an operator has given up.
     pub(crate) given_up_eras: BTreeSet<u64>,
     /// Reason for a new history that the metadata does not record yet.
     pub(crate) due_history: Option<NewHistory>,
-    /// Whether the last step is that of a stop, so that the directories have had no changes since.
+    /// Whether the last revision is that of a stop, so that the directories have had no changes since.
     pub(crate) is_stopped: bool,
     /// Inode by which the state directory differs from its copies. Only the witness has it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -79,8 +79,9 @@ pub(crate) struct Directory {
     pub(crate) is_removed: bool,
     /// Inode by which the directory differs from its copies.
     pub(crate) inode: Option<Inode>,
-    /// Last step that the directory is known to have stored.
-    pub(crate) step: Option<Step>,
+    /// Last revision that the directory is known to have stored.
+    #[serde(rename = "step")]
+    pub(crate) revision: Option<Revision>,
     #[serde(skip)]
     pub(crate) presence: Presence,
 }

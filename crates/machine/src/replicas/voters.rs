@@ -37,20 +37,20 @@ impl Replicas {
                 .all(|(_, voters)| 2 * (voters & nodes).len() >= voters.len())
     }
 
-    /// Whether absent voters still have stand-ins, so that their replicas must stay closed.
-    pub(crate) fn has_stand_ins(&self) -> bool {
-        !self.opener.frontiers.stand_ins.is_empty()
+    /// Whether the responses of absent voters are still assumed, so that their replicas must stay closed.
+    pub(crate) fn has_assumed_voters(&self) -> bool {
+        !self.opener.frontiers.assumed_voters.is_empty()
     }
 
-    /// Returns one absent voter of each set of which exactly half run, unless the set has a stand-in.
+    /// Returns one absent voter of each set of which exactly half run, unless the set has an assumed voter.
     pub(super) fn ties(&self) -> Vec<(GroupId, NodeId)> {
         let running = self.nodes();
-        let stand_ins = &self.opener.frontiers.stand_ins;
+        let assumed_voters = &self.opener.frontiers.assumed_voters;
         let mut ties = Vec::new();
         for (group, voters) in self.voter_sets() {
             let absent = &voters - &running;
             let is_covered = |node: &NodeId| {
-                stand_ins.contains(group.get(), node.get()) || ties.contains(&(group, *node))
+                assumed_voters.contains(group.get(), node.get()) || ties.contains(&(group, *node))
             };
             if 2 * absent.len() == voters.len() && !absent.iter().any(is_covered) {
                 ties.extend(absent.first().map(|node| (group, *node)));
@@ -76,7 +76,7 @@ impl Replicas {
         );
         self.keep_voters(&survivors);
         for (group, node) in ties {
-            self.opener.frontiers.stand_ins.add(group, node);
+            self.opener.frontiers.assumed_voters.add(group, node);
         }
         Ok(())
     }
@@ -90,8 +90,8 @@ impl Replicas {
     ) -> bool {
         let voters = self.voters();
         let running = self.nodes();
-        // New voters wait until the stand-ins have left, which is quick.
-        let target = if self.has_stand_ins() || eligible.is_empty() {
+        // New voters wait until the assumed voters have left, which is quick.
+        let target = if self.has_assumed_voters() || eligible.is_empty() {
             &voters & &running
         } else {
             let kept = voters.intersection(eligible);
@@ -102,7 +102,7 @@ impl Replicas {
         };
         // A voter that is away keeps its vote until another replica can take its place.
         let may_stay = change.target.is_empty()
-            && !self.has_stand_ins()
+            && !self.has_assumed_voters()
             && voters.len() <= count
             && target == &voters & &running;
         if may_stay
@@ -125,7 +125,7 @@ impl Replicas {
                 .all(|group| has_only(group, &target))
         }) {
             self.keep_voters(&BTreeSet::new());
-            self.opener.frontiers.stand_ins.clear();
+            self.opener.frontiers.assumed_voters.clear();
             if !std::mem::take(&mut change.target).is_empty() {
                 tracing::info!(voters = ?target, "changed the voters of the metadata");
             }

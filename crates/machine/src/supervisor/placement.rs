@@ -71,7 +71,7 @@ impl Supervisor {
             if !self.works(place) {
                 // The replica gets new attempts when its directory works again.
                 self.progress.replica_failures.remove(&place.meta_path());
-            } else if running(&self.replicas).len() < count && !self.replicas.has_stand_ins() {
+            } else if running(&self.replicas).len() < count && !self.replicas.has_assumed_voters() {
                 self.open_replica(place, secrets).await;
             }
         }

@@ -39,12 +39,12 @@ use tonic::{Code, Request, Response, Status};
 use super::bootstrap::{self, Identity};
 use super::heartbeats::HeartbeatBatches;
 use super::messages::{self, MessageError, SnapshotHeader};
+use crate::assumed_voters::AssumedVoters;
 use crate::config::Dial;
 use crate::consensus::{LogId, LogProgress, Snapshot, TypeConfig, Vote, wait_for_log};
 use crate::group::IdlePosition;
 use crate::skew::ClockSkew;
 use crate::space::PeerRooms;
-use crate::stand_ins::StandIns;
 use crate::state::SnapshotData;
 use commits::{AppendRequest, AppendRequests};
 use pipeline::{AppendWindow, Appended, Follower};
@@ -84,7 +84,7 @@ struct SharedPeers {
     channels: RwLock<Channels>,
     heartbeats: HeartbeatBatches,
     transfers: SnapshotTransfers,
-    stand_ins: StandIns,
+    assumed_voters: AssumedVoters,
 }
 
 /// Addresses and open channels. Each group uses the addresses from its own membership, so the groups may
@@ -116,7 +116,7 @@ impl Peers {
     pub(crate) fn new(
         dial: Dial,
         skew: Arc<ClockSkew>,
-        stand_ins: StandIns,
+        assumed_voters: AssumedVoters,
         snapshots: usize,
     ) -> Self {
         Self {
@@ -128,7 +128,7 @@ impl Peers {
                 channels: RwLock::default(),
                 heartbeats: HeartbeatBatches::default(),
                 transfers: SnapshotTransfers::new(snapshots),
-                stand_ins,
+                assumed_voters,
             }),
         }
     }
@@ -201,7 +201,7 @@ impl Peers {
     }
 
     /// Offers the positions of idle groups to a node, and returns the groups that it accepted. A node of an earlier
-    /// release accepts none. Returns `None` if the node does not respond within `timeout`, or has a stand-in.
+    /// release accepts none. Returns `None` if the node does not respond within `timeout`, or is an assumed voter.
     pub(crate) async fn send_node_heartbeat(
         &self,
         node: u64,
@@ -209,7 +209,7 @@ impl Peers {
         timeout: Duration,
     ) -> Option<BTreeSet<u32>> {
         let (group, _) = *positions.first()?;
-        if self.shared.stand_ins.contains(group, node) {
+        if self.shared.assumed_voters.contains(group, node) {
             return None;
         }
         let request = HeartbeatRequest {
@@ -450,7 +450,7 @@ impl MemberNetwork {
             response,
             accepts_pipelining: false,
         };
-        if peers.shared.stand_ins.contains(group, target) {
+        if peers.shared.assumed_voters.contains(group, target) {
             return Ok(unpipelined(AppendEntriesResponse::Success));
         }
         if is_pipelined {
@@ -536,7 +536,7 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
         let peers = &self.peers;
         let group = self.group;
         let target = self.target;
-        if peers.shared.stand_ins.contains(group, target) {
+        if peers.shared.assumed_voters.contains(group, target) {
             return Ok(VoteResponse::new(request.vote, None, true));
         }
         let mut client = peers.client(Purpose::Messages, group, target)?;
@@ -560,7 +560,7 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
         let peers = &self.peers;
         let group = self.group;
         let target = self.target;
-        if peers.shared.stand_ins.contains(group, target) {
+        if peers.shared.assumed_voters.contains(group, target) {
             return Ok(VoteResponse::new(request.vote, None, true));
         }
         let mut client = peers.client(Purpose::Messages, group, target)?;
@@ -586,7 +586,7 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
         let peers = &self.peers;
         let group = self.group;
         let target = self.target;
-        if peers.shared.stand_ins.contains(group, target) {
+        if peers.shared.assumed_voters.contains(group, target) {
             return Ok(SnapshotResponse::new(vote));
         }
         let SnapshotData::Local(rows) = snapshot.snapshot else {

@@ -62,14 +62,14 @@ pub struct Secrets {
 pub struct LoadedKeys {
     /// Keys in use, the one for new secrets first. A reload replaces them in all clones.
     pub ring: KeyRing,
-    place: Place,
+    location: KeyLocation,
     /// Reason why a restart would not find these keys.
     error: Arc<Mutex<Option<String>>>,
 }
 
-/// Place from which the master keys are reloaded.
+/// Location from which the master keys are reloaded.
 #[derive(Debug, Clone)]
-enum Place {
+enum KeyLocation {
     /// The environment or a pipe, which cannot be read again.
     Fixed,
     /// The configured file. Its links are not resolved, because Kubernetes replaces them.
@@ -179,10 +179,10 @@ impl Secrets {
 }
 
 impl LoadedKeys {
-    fn new(keys: Vec<MasterKey>, place: Place) -> Self {
+    fn new(keys: Vec<MasterKey>, location: KeyLocation) -> Self {
         Self {
             ring: KeyRing::new(keys),
-            place,
+            location,
             error: Arc::default(),
         }
     }
@@ -224,18 +224,18 @@ fn configured_keys(config: &Config, environment: &Environment) -> Result<Option<
                 let invalid =
                     |error| anyhow!("invalid environment variable CAIRN_MASTER_KEY: {error}");
                 let keys = parse_keys(value).map_err(invalid)?;
-                Some(LoadedKeys::new(keys, Place::Fixed))
+                Some(LoadedKeys::new(keys, KeyLocation::Fixed))
             }
             (None, false) => {
                 let keys = Content::read(file)
                     .into_keys(file)
                     .map_err(|reason| anyhow!(reason))?;
-                let place = if file.is_file() {
-                    Place::File(std::path::absolute(file)?)
+                let location = if file.is_file() {
+                    KeyLocation::File(std::path::absolute(file)?)
                 } else {
-                    Place::Fixed
+                    KeyLocation::Fixed
                 };
-                Some(LoadedKeys::new(keys, place))
+                Some(LoadedKeys::new(keys, location))
             }
             (None, true) => None,
         },

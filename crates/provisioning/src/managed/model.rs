@@ -70,7 +70,7 @@ pub struct PrincipalSpec {
 pub struct BucketGrant {
     /// Name of the bucket.
     pub bucket: String,
-    /// Folder; empty for the whole bucket. The inventory has it in the form of `Place::new`, with a final slash.
+    /// Folder; empty for the whole bucket. The inventory has it in the form of `BucketFolder::new`, with a final slash.
     pub folder: String,
     /// Level of the grant.
     pub level: Level,

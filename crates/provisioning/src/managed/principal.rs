@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_access_admin::AccessAdmin;
 use cairn_access_admin::buckets::ROOT_NAME;
-use cairn_access_admin::grants::{Level, Place, check_name};
+use cairn_access_admin::grants::{BucketFolder, Level, check_name};
 use cairn_admin_api::ChangeError;
 use cairn_identity::{
     DEFAULT_ACCOUNT, KeyTerms, Kind, Limits, PolicyHolder, Role, StoredGrant, Transaction, User,
@@ -75,7 +75,7 @@ impl<'a> DesiredPrincipal<'a> {
             owner,
         } in &spec.grants
         {
-            let place = Place::new(bucket, folder)?;
+            let place = BucketFolder::new(bucket, folder)?;
             let expected = if owner == ROOT_NAME {
                 root_id
             } else {

@@ -69,8 +69,8 @@ fn count(recorder: &Recorder, clock: &ManualClock, user: &str, client: &str) {
         bucket: Some("photos"),
         client: client.parse().ok(),
     };
-    let ticket = recorder.begin(Weak::<RequestRecord>::new(), clock.monotonic());
-    recorder.end(&ticket, clock.monotonic(), Some((names, ONE_REQUEST)));
+    let registration = recorder.begin(Weak::<RequestRecord>::new(), clock.monotonic());
+    recorder.end(&registration, clock.monotonic(), Some((names, ONE_REQUEST)));
 }
 
 fn requests(list: &[Busy]) -> Vec<(&str, u64)> {
@@ -178,7 +178,7 @@ fn hung_request_is_visible_until_it_ends() {
         let weak = Arc::downgrade(record);
         recorder.begin(weak, clock.monotonic())
     };
-    let ticket = begin(&hung);
+    let registration = begin(&hung);
     let _polling = begin(&poll);
     assert_eq!(recorder.running(), []);
 
@@ -188,7 +188,7 @@ fn hung_request_is_visible_until_it_ends() {
     assert_eq!(found.waiting_for, Some(Phase::Disks));
     assert_eq!(recorder.running(), [found]);
     assert_eq!(recorder.busiest(MINUTE).total.requests, 2);
-    recorder.end(&ticket, clock.monotonic(), None);
+    recorder.end(&registration, clock.monotonic(), None);
     assert_eq!(recorder.running(), []);
 }
 

@@ -15,7 +15,7 @@ use cairn_types::id::DiskId;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 
-use super::{Attempt, Order, Place, RebuildError, Repair, Source, in_time, take_pause};
+use super::{Attempt, DiskAccess, Order, RebuildError, Repair, Source, in_time, take_pause};
 use crate::shards::{FULL_SHARE, Shards};
 
 /// Number of shards of a batch that are looked up or decoded at the same time.
@@ -28,7 +28,7 @@ const WRITE_GRACE: Duration = Duration::from_secs(2);
 /// Request to one source disk.
 struct SourceRead {
     disk: DiskId,
-    place: Place,
+    access: DiskAccess,
     cells: Vec<RequestedCell>,
     /// For each cell, the positions of its attempt, and of the source in that attempt.
     receivers: Vec<(usize, usize)>,
@@ -166,12 +166,12 @@ impl Repair {
         share_percent: u8,
         tasks: &Tasks,
     ) -> Result<Vec<SourceCell>, String> {
-        match (&read.place, &self.peers) {
-            (Place::Local(disk), _) => {
+        match (&read.access, &self.peers) {
+            (DiskAccess::Local(disk), _) => {
                 let reading = disk.read_batch(read.cells.clone(), share_percent, tasks);
                 reading.await.map_err(|error| error.to_string())
             }
-            (Place::Remote, Some(peers)) => {
+            (DiskAccess::Remote, Some(peers)) => {
                 match peers
                     .read_source_cells(read.disk, &read.cells, share_percent)
                     .await
@@ -181,7 +181,7 @@ impl Repair {
                     result => result.map_err(|error| error.to_string()),
                 }
             }
-            (Place::Remote, None) | (Place::Closed(_), _) => Ok(Vec::new()),
+            (DiskAccess::Remote, None) | (DiskAccess::Closed(_), _) => Ok(Vec::new()),
         }
     }
 }
@@ -194,7 +194,7 @@ fn plan_reads(attempts: &[Attempt<'_>]) -> Vec<SourceRead> {
         for (position, source) in sources.first_choice() {
             let empty = || SourceRead {
                 disk: source.shard.disk,
-                place: source.place.clone(),
+                access: source.access.clone(),
                 cells: Vec::new(),
                 receivers: Vec::new(),
                 len: 0,

@@ -22,12 +22,12 @@ const LOCAL_READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shard from which cells can be read.
 pub(crate) struct Source {
     pub(crate) shard: RootedShard,
-    pub(crate) place: Place,
+    pub(crate) access: DiskAccess,
 }
 
 /// Location of a source's disk.
 #[derive(Clone)]
-pub(crate) enum Place {
+pub(crate) enum DiskAccess {
     Local(Arc<Shards>),
     /// The disk belongs to this node, but is not open. Contains the reason.
     Closed(String),
@@ -75,7 +75,7 @@ impl<'a> Sources<'a> {
         let own = own.map(|own| Candidate {
             source: Source {
                 shard: order.target,
-                place: Place::Local(Arc::clone(&order.disk)),
+                access: DiskAccess::Local(Arc::clone(&order.disk)),
             },
             damaged_stripes: own.damaged_stripes,
             has_failed: false,
@@ -175,8 +175,8 @@ impl<'a> Sources<'a> {
                             return Ok((cell.data, cell.frame_hashes));
                         }
                         let index = self.order.cell_of(shard);
-                        if let Some(place) = index.and_then(|index| cells.get_mut(index)) {
-                            *place = Some(cell.data);
+                        if let Some(slot) = index.and_then(|index| cells.get_mut(index)) {
+                            *slot = Some(cell.data);
                         }
                     }
                     Err(Failure::Unreachable(reason)) => {
@@ -238,16 +238,16 @@ impl<'a> Sources<'a> {
     /// Reads a whole cell and verifies it.
     async fn read(&self, candidate: &Candidate, stripe: u32) -> Result<SourceCell, Failure> {
         let source = &candidate.source;
-        let cell = match (&candidate.supplied, &source.place) {
+        let cell = match (&candidate.supplied, &source.access) {
             (Some(read), _) => read.clone().map_err(Failure::Unreachable)?,
-            (None, Place::Local(disk)) => self.read_local(disk, source.shard, stripe).await?,
-            (None, Place::Closed(reason)) => return Err(Failure::Unreachable(reason.clone())),
-            (None, Place::Remote) => self.read_remote(source.shard, stripe).await?,
+            (None, DiskAccess::Local(disk)) => self.read_local(disk, source.shard, stripe).await?,
+            (None, DiskAccess::Closed(reason)) => return Err(Failure::Unreachable(reason.clone())),
+            (None, DiskAccess::Remote) => self.read_remote(source.shard, stripe).await?,
         };
         if !(1..=self.order.cell_len).contains(&cell.data.len()) {
             return Err(Failure::DamagedCell);
         }
-        if matches!(source.place, Place::Remote) {
+        if matches!(source.access, DiskAccess::Remote) {
             // Hashing a cell takes less time than receiving it did, so it stays on this thread.
             let blob = self.order.blob;
             let shard = source.shard.shard;

@@ -23,7 +23,7 @@ use super::{
     BLOBS_MAX, ResponseStream, StorageService, out_of_service_status, read_status, required,
     shard_index, write_status,
 };
-use crate::repair::{Order, Place, RebuildError, Repair, Source};
+use crate::repair::{DiskAccess, Order, RebuildError, Repair, Source};
 use crate::shards::FULL_SHARE;
 use crate::storage::Storage;
 
@@ -219,17 +219,17 @@ impl RepairService {
                 "the shard index of a source is out of range",
             ));
         }
-        let place = match self
+        let access = match self
             .disks
             .storage
             .slot(shard.disk)
             .map(|slot| slot.shards())
         {
-            Some(Ok(shards)) => Place::Local(shards),
-            Some(Err(error)) => Place::Closed(error.to_string()),
-            None => Place::Remote,
+            Some(Ok(shards)) => DiskAccess::Local(shards),
+            Some(Err(error)) => DiskAccess::Closed(error.to_string()),
+            None => DiskAccess::Remote,
         };
-        Ok(Source { shard, place })
+        Ok(Source { shard, access })
     }
 }
 

@@ -12,14 +12,14 @@ use cairn_types::namespace::data::{KeyDecision, KeyHistory};
 use super::BATCH_LEN;
 use super::backlog::{Backlog, DueRange, Position};
 use super::group::{GroupWorker, Moment, StepError};
-use super::lanes::{BucketKey, Lane};
+use super::queues::{BucketKey, WorkKind};
 
 /// Work that remains after the first page of a range.
 #[derive(Default)]
 pub(super) struct PageOutcome {
     /// Unread part of the range.
     pub(super) rest: Backlog,
-    /// Keys for which the reading lane has to run a job.
+    /// Keys for which the reading queue has to run a job.
     pub(super) jobs: Vec<BucketKey>,
 }
 
@@ -31,12 +31,12 @@ struct DuePage {
     layout: Arc<Layout>,
 }
 
-/// Decides about the keys in the first page of a range, or passes them to their lanes. `reader` is the lane
+/// Decides about the keys in the first page of a range, or passes them to their queues. `reader` is the queue
 /// that calls, if any. A failure in one bucket does not affect the others.
 pub(super) async fn process_page(
     worker: &GroupWorker<'_>,
     range: DueRange,
-    reader: Option<Lane>,
+    reader: Option<WorkKind>,
 ) -> PageOutcome {
     let mut outcome = PageOutcome::default();
     let moment = worker.moment();
@@ -59,19 +59,19 @@ pub(super) async fn process_page(
             Err(error) => failure = Some(error),
         }
     }
-    let mut other_lanes = BTreeSet::new();
+    let mut other_kinds = BTreeSet::new();
     let mut has_claimed = false;
-    for (lane, key) in left {
-        if worker.lanes.is_claimed(&key) {
+    for (kind, key) in left {
+        if worker.queues.is_claimed(&key) {
             has_claimed = true;
-        } else if Some(lane) == reader {
+        } else if Some(kind) == reader {
             outcome.jobs.push(key);
-        } else if other_lanes.insert(lane) {
-            worker.lanes.add(lane, page.range.clone());
+        } else if other_kinds.insert(kind) {
+            worker.queues.add(kind, page.range.clone());
         }
     }
     if has_claimed || !outcome.jobs.is_empty() {
-        worker.lanes.add_started(page.range.clone());
+        worker.queues.add_started(page.range.clone());
     }
     if let Some(error) = failure {
         worker.forget_rules();
@@ -108,14 +108,14 @@ async fn read_page(
     Ok(Some(page))
 }
 
-/// Sends the decisions that need neither a transfer nor further pages. Returns the other keys with their lanes.
+/// Sends the decisions that need neither a transfer nor further pages. Returns the other keys with their queues.
 async fn decide_bucket(
     worker: &GroupWorker<'_>,
     layout: &Layout,
     moment: Moment,
     bucket: BucketId,
     keys: Vec<(ObjectKey, KeyHistory)>,
-) -> Result<Vec<(Lane, BucketKey)>, StepError> {
+) -> Result<Vec<(WorkKind, BucketKey)>, StepError> {
     let rules = worker.rules(bucket).await?;
     let destinations = worker.destinations(&rules).await?;
     let mut left = Vec::new();
@@ -133,15 +133,15 @@ async fn decide_bucket(
             work = evaluation.page(&history);
         }
         let is_long = history.has_more_versions || work.actions.len() > BATCH_LEN as usize;
-        let next = match work.transfers.iter().map(Lane::of).min() {
+        let next = match work.transfers.iter().map(WorkKind::of).min() {
             None if !is_long => evaluation.next_due(),
             // The actions do not wait for the transfer, which the next evaluation finds again.
             Some(_) if !work.actions.is_empty() => {
                 work.actions.truncate(BATCH_LEN as usize);
                 Some(worker.now())
             }
-            lane => {
-                left.push((lane.unwrap_or(Lane::LongHistory), (bucket, key)));
+            kind => {
+                left.push((kind.unwrap_or(WorkKind::LongHistory), (bucket, key)));
                 continue;
             }
         };

@@ -71,7 +71,7 @@ pub(super) async fn run(worker: &GroupWorker<'_>) {
         if clock.monotonic() >= review_at && follower.backlog.is_empty() {
             // Keys that wait for a slow or failing transfer may have changed or expired meanwhile.
             worker.forget_rules();
-            if let Some(range) = worker.lanes.take_unfinished() {
+            if let Some(range) = worker.queues.take_unfinished() {
                 follower.backlog.push(range);
             }
             review_at = clock.monotonic() + process.review_interval();

@@ -17,8 +17,8 @@ use cairn_types::time::Timestamp;
 use cairn_types::version::Versioning;
 
 use super::backlog::Backlog;
-use super::lanes::Lanes;
 use super::pacer::Pacer;
+use super::queues::Queues;
 use super::{Lifecycle, ProcessLimits, RETRY_INTERVAL};
 
 /// Maximum number of buckets whose rules are cached for a group.
@@ -33,7 +33,7 @@ pub(super) struct GroupWorker<'a> {
     pub(super) limits: &'a ProcessLimits,
     pub(super) group: GroupId,
     pub(super) schedule: Schedule,
-    pub(super) lanes: Lanes,
+    pub(super) queues: Queues,
     pub(super) pacer: Pacer<'a>,
     /// Ranges with keys whose decisions failed. The next poll adds them to the backlog again.
     pub(super) failed: Mutex<Backlog>,
@@ -77,7 +77,7 @@ impl<'a> GroupWorker<'a> {
             limits,
             group,
             schedule: Schedule::new(process.meta.clone()),
-            lanes: Lanes::new(),
+            queues: Queues::new(),
             pacer: Pacer::new(process.meta.clock().clone(), &limits.requests),
             failed: Mutex::default(),
             status: Mutex::default(),

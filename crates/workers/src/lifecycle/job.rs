@@ -11,7 +11,7 @@ use cairn_types::time::Timestamp;
 
 use super::BATCH_LEN;
 use super::group::{BucketRules, GroupWorker, StepError};
-use super::lanes::{BucketKey, Claim, Lane};
+use super::queues::{BucketKey, Claim, WorkKind};
 use crate::transfers::{Prepared, TransferError, VersionRef};
 
 /// Maximum number of evaluations in which a job tries to commit a finished transfer.
@@ -26,8 +26,8 @@ struct Job<'a> {
     /// Transfer that is not committed yet. If the key or the rules change during a long transfer, a new
     /// evaluation that calls for the same transfer does not repeat it.
     finished: Option<(Transfer, MovedBytes)>,
-    /// Lanes in which a transfer has failed. The job skips their other transfers.
-    failed_lanes: BTreeSet<Lane>,
+    /// Kinds of work of which a transfer has failed. The job skips their other transfers.
+    failed_kinds: BTreeSet<WorkKind>,
     has_transferred: bool,
 }
 
@@ -58,10 +58,10 @@ pub(super) async fn run(worker: &GroupWorker<'_>, key: BucketKey) {
         key,
         stamp: 0,
         finished: None,
-        failed_lanes: BTreeSet::new(),
+        failed_kinds: BTreeSet::new(),
         has_transferred: false,
     };
-    while let Some(claim) = worker.lanes.claim(job.key.clone()) {
+    while let Some(claim) = worker.queues.claim(job.key.clone()) {
         match Box::pin(job.work_and_reschedule(claim)).await {
             Err(error) if !error.is_bucket_gone() => worker.recover(error).await,
             _ => return,
@@ -110,7 +110,7 @@ impl Job<'_> {
             for actions in actions.chunks(BATCH_LEN as usize) {
                 self.apply(rules, actions).await?;
             }
-            transfers.sort_by_key(Lane::of);
+            transfers.sort_by_key(WorkKind::of);
             for transfer in transfers {
                 Box::pin(self.transfer(rules, transfer)).await?;
             }
@@ -124,11 +124,11 @@ impl Job<'_> {
     /// Returns the time at which the job's transfers call for another evaluation.
     fn follow_up(&self) -> Option<Timestamp> {
         let worker = self.worker;
-        if self.failed_lanes.is_empty() {
-            worker.lanes.forget_failures(&self.key);
+        if self.failed_kinds.is_empty() {
+            worker.queues.forget_failures(&self.key);
             return self.has_transferred.then(|| worker.now());
         }
-        let backoff = worker.lanes.record_failure(&self.key);
+        let backoff = worker.queues.record_failure(&self.key);
         let backoff = backoff.min(worker.process.review_interval());
         Some(worker.now().plus_millis(millis(backoff)))
     }
@@ -141,7 +141,7 @@ impl Job<'_> {
     ) -> Result<(), Interruption> {
         let moved = match self.finished.take_if(|(known, _)| *known == transfer) {
             Some((_, moved)) => Some(moved),
-            None if self.failed_lanes.contains(&Lane::of(&transfer)) => None,
+            None if self.failed_kinds.contains(&WorkKind::of(&transfer)) => None,
             None => self.move_bytes(rules, transfer).await?,
         };
         let Some(moved) = moved else {
@@ -168,14 +168,14 @@ impl Job<'_> {
         transfer: Transfer,
     ) -> Result<Option<MovedBytes>, Interruption> {
         let worker = self.worker;
-        let lane = Lane::of(&transfer);
+        let kind = WorkKind::of(&transfer);
         let version = transfer.version;
         let slots = worker
             .limits
             .slots
-            .get(&lane)
-            .expect("every lane has slots");
-        let _permit = slots.acquire(lane.node_count(worker)).await;
+            .get(&kind)
+            .expect("every kind has slots");
+        let _permit = slots.acquire(kind.node_count(worker)).await;
         let target = VersionRef {
             group: worker.group,
             bucket: self.key.0,
@@ -204,7 +204,7 @@ impl Job<'_> {
             Err(_) => {
                 slots.record_failure();
                 worker.count_failure("transfer");
-                self.failed_lanes.insert(lane);
+                self.failed_kinds.insert(kind);
             }
         }
         Ok(moved.ok())

@@ -61,7 +61,7 @@ impl Transfers {
         copy: &RemoteCopy,
     ) -> Result<[u8; 32], TransferError> {
         let failed = |reason| Operation::Archive.failed(copy, reason);
-        let mut writer = self.tiers.volumes(copy).map_err(failed)?.writer();
+        let mut writer = self.tiers.series(copy).map_err(failed)?.writer();
         let is_allowed = (self.guard)(&copy.tier, TierAccess::Write).await;
         if !is_allowed.map_err(failed)? {
             return Err(TransferError::Postponed);

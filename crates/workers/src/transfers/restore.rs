@@ -5,7 +5,7 @@ use std::io;
 use bytes::Bytes;
 use cairn_client::{MutateError, RestoreAttempt};
 use cairn_engine::{DeclaredChecksums, RestoreError, Source, StageError, stored_bodies};
-use cairn_s3_client::Volumes;
+use cairn_s3_client::ObjectSeries;
 use cairn_types::namespace::Refusal;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
@@ -33,10 +33,10 @@ impl Transfers {
         let version = self.load(target).await?;
         let archive = version.archive.as_ref().ok_or(TransferError::Superseded)?;
         let failed = |reason| Operation::Restore.failed(&archive.copy, reason);
-        let volumes = self.tiers.volumes(&archive.copy).map_err(failed)?;
+        let series = self.tiers.series(&archive.copy).map_err(failed)?;
         let len = copy_len(&version);
         let mut reader = CopyReader {
-            pieces: verified_pieces(volumes, len, archive.digest),
+            pieces: verified_pieces(series, len, archive.digest),
             piece: Bytes::new(),
             body_left: 0,
         };
@@ -98,11 +98,11 @@ impl Source for &mut CopyReader<'_> {
 /// Returns the `len` bytes of a copy in pieces. If they do not have the digest `expected`, an error takes the
 /// place of the last piece. So a damaged copy never yields all bodies.
 fn verified_pieces(
-    volumes: Volumes<'_>,
+    series: ObjectSeries<'_>,
     len: u64,
     expected: [u8; 32],
 ) -> BoxStream<'_, io::Result<Bytes>> {
-    let start = (volumes.reader(len), Sha256::new(), len);
+    let start = (series.reader(len), Sha256::new(), len);
     let pieces = stream::try_unfold(start, move |(mut reader, digest, left)| async move {
         let Some(piece) = reader.next().await? else {
             return Ok(None);

@@ -95,8 +95,8 @@ impl Transfers {
 
     async fn delete_copy(&self, copy: &RemoteCopy) -> Result<u128, TierError> {
         let failed = |reason| Operation::Delete.failed(copy, reason);
-        let volumes = self.tiers.volumes(copy).map_err(failed)?;
-        volumes.delete().await.map_err(failed)?;
+        let series = self.tiers.series(copy).map_err(failed)?;
+        series.delete().await.map_err(failed)?;
         let labels = [("tier", copy.tier.as_str())];
         self.metrics
             .counter("cairn_tier_deleted_copies_total", &labels)

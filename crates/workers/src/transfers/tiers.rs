@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_engine::stored_bodies;
 use cairn_runtime::{Backoff, Metrics, Mutex, threads};
-use cairn_s3_client::{Bucket, Volumes};
+use cairn_s3_client::{Bucket, ObjectSeries};
 use cairn_types::archive::RemoteCopy;
 use cairn_types::object::ObjectVersion;
 use sha2::{Digest, Sha256};
@@ -65,14 +65,14 @@ impl Tiers {
     }
 
     /// Returns the objects that hold a copy. Fails if this process has no tier of that name.
-    pub(super) fn volumes(&self, copy: &RemoteCopy) -> io::Result<Volumes<'_>> {
+    pub(super) fn series(&self, copy: &RemoteCopy) -> io::Result<ObjectSeries<'_>> {
         let bucket = self.buckets.get(&copy.tier).ok_or_else(|| {
             let tier = &copy.tier;
             io::Error::other(format!(
                 "the tier is not configured: add [tiers.{tier}] to the settings of this node"
             ))
         })?;
-        Ok(Volumes::new(bucket, name_of(copy)))
+        Ok(ObjectSeries::new(bucket, name_of(copy)))
     }
 
     pub(super) fn activate(self: &Arc<Self>, id: u128) -> ActiveCopy {

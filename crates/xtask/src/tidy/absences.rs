@@ -8,7 +8,7 @@ use super::{Finding, Tree};
 /// Names that are forbidden in some folders.
 struct Absence {
     names: &'static [Name],
-    place: Place,
+    scope: Scope,
     reason: &'static str,
 }
 
@@ -30,7 +30,7 @@ enum Name {
 }
 
 /// Folders in which a rule applies, as path prefixes; `*` matches one component.
-enum Place {
+enum Scope {
     In(&'static [&'static str]),
     Outside(&'static [&'static str]),
     /// In the first folders, but outside the second.
@@ -49,7 +49,7 @@ const ABSENCES: &[Absence] = &[
             Name::Word("etag"),
             Name::Word("etags"),
         ],
-        place: Place::In(&["crates/storage/"]),
+        scope: Scope::In(&["crates/storage/"]),
         reason: "storage keeps shards, without any notion of S3",
     },
     Absence {
@@ -62,7 +62,7 @@ const ABSENCES: &[Absence] = &[
             Name::Identifier("rand"),
             Name::Identifier("fastrand"),
         ],
-        place: Place::In(&["crates/catalog/"]),
+        scope: Scope::In(&["crates/catalog/"]),
         reason: "the catalog is a deterministic state machine: the same log gives the same state on every node",
     },
     Absence {
@@ -73,7 +73,7 @@ const ABSENCES: &[Absence] = &[
             Name::Word("policy"),
             Name::Word("policies"),
         ],
-        place: Place::In(&["crates/engine/"]),
+        scope: Scope::In(&["crates/engine/"]),
         reason: "the engine moves objects; HTTP, XML and authorization belong to the gateway",
     },
     Absence {
@@ -83,7 +83,7 @@ const ABSENCES: &[Absence] = &[
             Name::Identifier("cairn_storage"),
             Name::Identifier("cairn_meta"),
         ],
-        place: Place::In(&["crates/gateway/"]),
+        scope: Scope::In(&["crates/gateway/"]),
         reason: "the gateway is stateless: it reaches disks and metadata through the client",
     },
     Absence {
@@ -95,7 +95,7 @@ const ABSENCES: &[Absence] = &[
             Name::Segments(&["DocumentKind", "Import"]),
             Name::Segments(&["mode", "Mode"]),
         ],
-        place: Place::InExcept(S3_FRONT, &["crates/s3/src/compatibility"]),
+        scope: Scope::InExcept(S3_FRONT, &["crates/s3/src/compatibility"]),
         reason: "handlers do not see the mode or a bucket's origin; add a named decision to s3::compatibility",
     },
     Absence {
@@ -104,7 +104,7 @@ const ABSENCES: &[Absence] = &[
             Name::Identifier("user_agent"),
             Name::Literal("user-agent"),
         ],
-        place: Place::InExcept(
+        scope: Scope::InExcept(
             S3_FRONT,
             &[
                 "crates/s3/src/compatibility",
@@ -119,7 +119,7 @@ const ABSENCES: &[Absence] = &[
     },
     Absence {
         names: &[Name::Module("proto")],
-        place: Place::Outside(&[
+        scope: Scope::Outside(&[
             "crates/rpc/",
             "crates/schema/",
             "crates/client/",
@@ -155,7 +155,7 @@ const ABSENCES: &[Absence] = &[
     },
     Absence {
         names: &[Name::Segments(&["std", "env"])],
-        place: Place::Outside(&["crates/runtime/", "crates/config/", "crates/cli/"]),
+        scope: Scope::Outside(&["crates/runtime/", "crates/config/", "crates/cli/"]),
         reason: "configuration is read and checked in config, and passed on as values",
     },
     Absence {
@@ -165,7 +165,7 @@ const ABSENCES: &[Absence] = &[
             Name::Segments(&["Timestamp", "now"]),
             Name::Segments(&["Zoned", "now"]),
         ],
-        place: Place::Outside(&["crates/runtime/"]),
+        scope: Scope::Outside(&["crates/runtime/"]),
         reason: "use runtime::Clock, so that tests can control time",
     },
     Absence {
@@ -174,7 +174,7 @@ const ABSENCES: &[Absence] = &[
             Name::Root("fastrand"),
             Name::Segments(&["Uuid", "new_v4"]),
         ],
-        place: Place::Outside(&["crates/runtime/"]),
+        scope: Scope::Outside(&["crates/runtime/"]),
         reason: "use runtime::random, the only source of randomness",
     },
     Absence {
@@ -182,7 +182,7 @@ const ABSENCES: &[Absence] = &[
             Name::Segments(&["tokio", "spawn"]),
             Name::Segments(&["task", "spawn"]),
         ],
-        place: Place::Outside(&["crates/runtime/"]),
+        scope: Scope::Outside(&["crates/runtime/"]),
         reason: "use runtime::Tasks, which names, cancels and joins tasks",
     },
 ];
@@ -203,7 +203,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
         }
         let rules: Vec<&Absence> = ABSENCES
             .iter()
-            .filter(|rule| rule.place.covers(&file.path))
+            .filter(|rule| rule.scope.covers(&file.path))
             .collect();
         for path in names(source) {
             if source.is_test_line(path.line) {
@@ -259,23 +259,23 @@ impl Name {
     }
 }
 
-impl Place {
+impl Scope {
     fn covers(&self, path: &str) -> bool {
         match self {
-            Self::In(places) => places.iter().any(|place| is_under(path, place)),
-            Self::Outside(places) => !places.iter().any(|place| is_under(path, place)),
-            Self::InExcept(places, exceptions) => {
-                Self::In(places).covers(path) && Self::Outside(exceptions).covers(path)
+            Self::In(prefixes) => prefixes.iter().any(|prefix| is_under(path, prefix)),
+            Self::Outside(prefixes) => !prefixes.iter().any(|prefix| is_under(path, prefix)),
+            Self::InExcept(prefixes, exceptions) => {
+                Self::In(prefixes).covers(path) && Self::Outside(exceptions).covers(path)
             }
         }
     }
 }
 
-/// Returns whether `path` is under `place`, comparing them component by component. The last component of
-/// `place` only has to be a prefix of the corresponding component of `path`.
-fn is_under(path: &str, place: &str) -> bool {
+/// Returns whether `path` is under `prefix`, comparing them component by component. The last component of
+/// `prefix` only has to be a prefix of the corresponding component of `path`.
+fn is_under(path: &str, prefix: &str) -> bool {
     let mut components = path.split('/');
-    let mut wanted = place.split('/').peekable();
+    let mut wanted = prefix.split('/').peekable();
     while let Some(want) = wanted.next() {
         let Some(component) = components.next() else {
             return false;
@@ -423,7 +423,7 @@ mod tests {
             let has_example = FORBIDDEN.iter().any(|(path, codes)| {
                 let code = codes.join(" ");
                 let source = Source::parse(&code);
-                rule.place.covers(path)
+                rule.scope.covers(path)
                     && rule
                         .names
                         .iter()

@@ -86,7 +86,7 @@ fn restored_store_sends_nothing_until_it_is_promoted() {
 }
 
 #[test]
-fn mark_of_a_twin_begins_a_quiet_history_and_its_note_stops_deletions() {
+fn mark_of_a_clone_begins_a_quiet_history_and_its_note_stops_deletions() {
     let (scratch, options) = with_backup(1);
     let options = options.env("CAIRN_BACKUP_RETENTION", "1ms");
     let place = scratch.path().join("backup");
@@ -110,8 +110,8 @@ fn mark_of_a_twin_begins_a_quiet_history_and_its_note_stops_deletions() {
 
     server.kill();
     let own: Value = serde_json::from_slice(&fs::read(&mark).unwrap()).unwrap();
-    let twin = json!({"history_ms": 0, "count": own["count"].as_u64().unwrap() + 1, "token": 1});
-    fs::write(&mark, twin.to_string()).unwrap();
+    let clone = json!({"history_ms": 0, "count": own["count"].as_u64().unwrap() + 1, "token": 1});
+    fs::write(&mark, clone.to_string()).unwrap();
     let before = points();
     let server = Server::start(&options);
     wait_for_history_findings(&server, &["other-copy", "quiet"]);
@@ -122,7 +122,7 @@ fn mark_of_a_twin_begins_a_quiet_history_and_its_note_stops_deletions() {
     assert!(run(&server, "promote", 0)["original_active_ms"].is_null());
     run(&server, "backup now --wait", 0);
     wait_for_history_findings(&server, &[]);
-    assert_eq!(fs::read_to_string(&mark).unwrap(), twin.to_string());
+    assert_eq!(fs::read_to_string(&mark).unwrap(), clone.to_string());
     assert_eq!((points(), histories(&place)), (before, 2));
     // The backup of everything builds on that of the metadata, which has begun a new folder too.
     let point = run(&server, "backup", 0)["restorable_ms"].to_string();

@@ -4,7 +4,7 @@ use cairn_s3_client::{CopyProgress, ObjectCopy, PART_LEN_MAX, Part, Properties, 
 
 use super::bucket::Bucket;
 use super::error::RewindError;
-use super::history::History;
+use super::key_states::KeyStates;
 use super::messages::Upload;
 use super::version::Description;
 
@@ -12,7 +12,7 @@ use super::version::Description;
 /// upload. `unfinished` is the upload of the previous step, which may be that of another key.
 pub(super) async fn copy(
     bucket: &Bucket<'_>,
-    history: &History,
+    key_states: &KeyStates,
     source: &Description<'_>,
     unfinished: Option<&Upload>,
     budget_bytes: u64,
@@ -22,8 +22,8 @@ pub(super) async fn copy(
         client: &caller.client,
         source: source.object,
         source_etag: None,
-        target: bucket.object(&history.key),
-        condition: history.unchanged(),
+        target: bucket.object(&key_states.key),
+        condition: key_states.unchanged(),
         part_len_max: PART_LEN_MAX,
     };
     let version = source.version;
@@ -33,17 +33,17 @@ pub(super) async fn copy(
         return caller.call(copy.whole(&properties)).await.map(|()| None);
     }
     let unfinished = unfinished
-        .filter(|upload| continues(upload, history))
+        .filter(|upload| continues(upload, key_states))
         .map(|upload| progress_of(upload, version, &properties));
     let copying = copy.in_parts(&properties, unfinished, budget_bytes);
     let progress = caller.call(copying).await?;
     Ok(progress.map(|progress| upload_of(progress, version)))
 }
 
-/// Whether `upload` is a copy of the earlier version in `history`.
-pub(super) fn continues(upload: &Upload, history: &History) -> bool {
-    upload.key == history.key
-        && history
+/// Whether `upload` is a copy of the earlier version in `key_states`.
+pub(super) fn continues(upload: &Upload, key_states: &KeyStates) -> bool {
+    upload.key == key_states.key
+        && key_states
             .earlier
             .as_ref()
             .is_some_and(|earlier| earlier.id == upload.version)

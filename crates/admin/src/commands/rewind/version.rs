@@ -7,7 +7,7 @@ use http::StatusCode;
 
 use super::bucket::Bucket;
 use super::error::RewindError;
-use super::history::History;
+use super::key_states::KeyStates;
 
 /// Version with its properties, as far as the caller may read them.
 pub(super) struct Description<'a> {
@@ -66,9 +66,9 @@ impl<'a> Description<'a> {
     pub(super) async fn is_current(
         &self,
         bucket: &Bucket<'_>,
-        history: &History,
+        key_states: &KeyStates,
     ) -> Result<bool, RewindError> {
-        let Some(current) = history
+        let Some(current) = key_states
             .current
             .as_ref()
             .filter(|current| current.len == self.version.len)

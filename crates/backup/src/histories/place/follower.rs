@@ -72,7 +72,7 @@ impl Place {
         let own = OwnMarks::load(&connection.records, &name).await.ok()?;
         Some(match own.author(mark, history.began_ms) {
             Author::Outdated => Err(NOT_SHARED.to_owned()),
-            Author::Own | Author::Twin | Author::Successor => Ok(()),
+            Author::Own | Author::OtherCopy | Author::Successor => Ok(()),
         })
     }
 }

@@ -11,8 +11,8 @@ const NOTE: &str =
     "Two copies of a store use this place. Run `cairn admin promote` on the real one.\n";
 
 impl Place {
-    /// Records when the original has last written its mark, for the warning of a promotion. If a twin's mark, in this
-    /// or another place, has made the store quiet, also leaves the note that stops the deletions of that twin.
+    /// Records when the original has last written its mark, for the warning of a promotion. If a clone's mark, in this
+    /// or another place, has made the store quiet, also leaves the note that stops the deletions of that clone.
     pub(super) async fn watch_while_quiet(&self, connection: &Connection) -> Result<()> {
         let name = self.name();
         let history = History::load(&connection.records).await?;

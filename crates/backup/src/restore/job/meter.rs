@@ -6,7 +6,7 @@ use std::time::Duration;
 use cairn_census::restore::{RestoreProgress, RestoreState};
 use cairn_runtime::{Mutex, SharedClock};
 
-/// Counter of the bytes that the lanes of a transfer have passed.
+/// Counter of the bytes that the pipelines of a transfer have passed.
 pub(super) struct Meter {
     clock: SharedClock,
     total_bytes: u64,

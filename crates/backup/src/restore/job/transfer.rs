@@ -1,4 +1,4 @@
-//! Writes the blobs of several volumes at once. In each lane, one half downloads and decrypts the packs in order, while
+//! Writes the blobs of several volumes at once. In each pipeline, one half downloads and decrypts the packs in order, while
 //! the other half writes the blobs that have arrived.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,19 +23,19 @@ use crate::archive::layout::ItemPlace;
 use crate::archive::volume::{Reader, Volume};
 use crate::error::Error;
 
-/// Memory of the process for each lane, of which a lane uses about an eighth.
-const MEMORY_PER_LANE_BYTES: u64 = 512 << 20;
+/// Memory of the process for each pipeline, of which a pipeline uses about an eighth.
+const MEMORY_PER_PIPELINE_BYTES: u64 = 512 << 20;
 
-/// Bytes of a volume that a lane may have read and not yet written.
+/// Bytes of a volume that a pipeline may have read and not yet written.
 const WINDOW_LEN: usize = 32 << 20;
 
 /// Share of the window that one blob takes at most. A longer blob is passed on pack by pack.
 const SHARE_LEN_MAX: u32 = 16 << 20;
 
-/// Number of blobs of a lane that may wait for their write.
+/// Number of blobs of a pipeline that may wait for their write.
 const QUEUE_LEN: usize = 256;
 
-/// Number of blobs that a lane writes at the same time. Small ones then share the syncs of disks and metadata.
+/// Number of blobs that a pipeline writes at the same time. Small ones then share the syncs of disks and metadata.
 const WRITES_MAX: usize = 32;
 
 /// Number of blobs that are looked up in the metadata at a time.
@@ -74,7 +74,7 @@ struct Pass {
     failure: Option<anyhow::Error>,
 }
 
-/// Blob on its way from the reading half of a lane to the writing half.
+/// Blob on its way from the reading half of a pipeline to the writing half.
 struct Item<'a> {
     entry: BlobEntry,
     parts: Parts,
@@ -87,19 +87,19 @@ struct Parts(mpsc::Receiver<Result<Bytes, Error>>);
 impl Transfer<'_> {
     /// Writes those blobs of the volumes that the metadata still refers to, except for damaged ones.
     pub(super) async fn run(&self, volumes: &[(String, u64)]) -> Result<()> {
-        let lane_count = lane_count();
+        let pipeline_count = pipeline_count();
         let mut next = self.meter.start(volumes);
         let mut unfinished = BTreeSet::new();
-        let mut lanes = FuturesUnordered::new();
+        let mut pipelines = FuturesUnordered::new();
         loop {
-            while lanes.len() < lane_count
+            while pipelines.len() < pipeline_count
                 && let Some((id, len)) = volumes.get(next)
             {
-                lanes.push(self.restore_volume(next, id, *len));
+                pipelines.push(self.restore_volume(next, id, *len));
                 unfinished.insert(next);
                 next += 1;
             }
-            let Some(index) = lanes.next().await else {
+            let Some(index) = pipelines.next().await else {
                 return Ok(());
             };
             unfinished.remove(&index?);
@@ -315,8 +315,8 @@ fn blob_places(volume: &Volume) -> Vec<(BlobId, Range<usize>)> {
 }
 
 /// Returns the number of volumes that are restored at once: enough to hide the latency of a bucket, if memory allows.
-fn lane_count() -> usize {
-    let fitting = usize::try_from(process::memory_bytes() / MEMORY_PER_LANE_BYTES);
+fn pipeline_count() -> usize {
+    let fitting = usize::try_from(process::memory_bytes() / MEMORY_PER_PIPELINE_BYTES);
     fitting
         .unwrap_or(usize::MAX)
         .clamp(1, process::cores().clamp(4, 32))

@@ -133,7 +133,7 @@ async fn stalled_snapshots_do_not_delay_heartbeats() {
     let peers = Peers::new(
         dial,
         Arc::new(ClockSkew::new(SystemClock::shared())),
-        crate::StandIns::default(),
+        crate::AssumedVoters::default(),
         2,
     );
     peers.caller(ClusterId::new(1), NodeId::new(1));

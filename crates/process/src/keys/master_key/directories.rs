@@ -11,7 +11,7 @@ use cairn_master_key::SecretCounts;
 use super::copies::Copies;
 use super::file::Content;
 use super::stored::StoredCopies;
-use super::{FILE, LoadedKeys, Place, Secrets, key_path};
+use super::{FILE, KeyLocation, LoadedKeys, Secrets, key_path};
 
 /// Directories of a single server at its start.
 #[derive(Debug)]
@@ -59,14 +59,17 @@ impl Secrets {
             if is_new || away.all(|path| !file.starts_with(path)) {
                 self.missing_key_files = vec![file.clone()];
             }
-            self.master_key = Some(LoadedKeys::new(keys, Place::File(file.clone())));
+            self.master_key = Some(LoadedKeys::new(keys, KeyLocation::File(file.clone())));
             return Ok(self);
         }
         if is_new {
             let replicas = directories.replicas.iter();
             self.missing_key_files = replicas.map(|replica| key_path(replica)).collect();
         }
-        self.master_key = Some(LoadedKeys::new(keys, Place::Directories(Arc::default())));
+        self.master_key = Some(LoadedKeys::new(
+            keys,
+            KeyLocation::Directories(Arc::default()),
+        ));
         Ok(self)
     }
 
@@ -146,9 +149,9 @@ impl Secrets {
     }
 
     fn copies(&self) -> Option<&Copies> {
-        match &self.master_key.as_ref()?.place {
-            Place::Directories(copies) => Some(copies),
-            Place::Fixed | Place::File(_) => None,
+        match &self.master_key.as_ref()?.location {
+            KeyLocation::Directories(copies) => Some(copies),
+            KeyLocation::Fixed | KeyLocation::File(_) => None,
         }
     }
 }

@@ -12,7 +12,7 @@ use cairn_status::inspect::SelfChecks;
 
 use super::copies::Copies;
 use super::file::{self, Content};
-use super::{LoadedKeys, Place};
+use super::{KeyLocation, LoadedKeys};
 
 /// Interval at which the files are read.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -45,16 +45,16 @@ impl LoadedKeys {
         remedy: String,
         tasks: &Tasks,
     ) {
-        if matches!(self.place, Place::Fixed) {
+        if matches!(self.location, KeyLocation::Fixed) {
             return;
         }
         let keys = self.clone();
         tasks.spawn_essential("reload master keys", async move {
             let publish = |error| keys.publish(error, &checks, &remedy);
             let mut has_failed = false;
-            let disks = match keys.place {
-                Place::Directories(_) => DiskNeed::Awake,
-                Place::Fixed | Place::File(_) => DiskNeed::None,
+            let disks = match keys.location {
+                KeyLocation::Directories(_) => DiskNeed::Awake,
+                KeyLocation::Fixed | KeyLocation::File(_) => DiskNeed::None,
             };
             let mut job = Job::new(
                 "reload master keys",
@@ -64,15 +64,15 @@ impl LoadedKeys {
             );
             loop {
                 let mut run = job.due().await;
-                let error = match &keys.place {
-                    Place::Fixed => None,
-                    Place::File(path) => {
+                let error = match &keys.location {
+                    KeyLocation::Fixed => None,
+                    KeyLocation::File(path) => {
                         let content = read_slowly(path, &keys.ring, publish).await;
                         reload_file(path, content, &keys.ring, meta.as_ref())
                             .await
                             .err()
                     }
-                    Place::Directories(copies) => {
+                    KeyLocation::Directories(copies) => {
                         reload_copies(copies, &keys.ring, meta.as_ref()).await;
                         copies.error(&keys.ring.keys())
                     }

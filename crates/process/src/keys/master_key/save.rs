@@ -9,7 +9,7 @@ use anyhow::{Context, Result, anyhow, bail};
 use cairn_admin::keys::{MasterKeySaver, SavedMasterKeys};
 
 use super::file::{self, Content};
-use super::{FILE, LoadedKeys, Place, create_private};
+use super::{FILE, KeyLocation, LoadedKeys, create_private};
 use crate::system::paths::canonical;
 
 impl LoadedKeys {
@@ -24,8 +24,8 @@ impl LoadedKeys {
 
     /// Writes the keys to the configured file, or to a spare file in `own_directory`. Blocks.
     fn save(&self, is_spare: bool, own_directory: Option<&Path>) -> Result<SavedMasterKeys> {
-        let path = match (&self.place, is_spare) {
-            (Place::Fixed, _) => bail!(
+        let path = match (&self.location, is_spare) {
+            (KeyLocation::Fixed, _) => bail!(
                 "this process has no key file: its master key comes from CAIRN_MASTER_KEY or from a pipe"
             ),
             (_, true) => {
@@ -34,8 +34,8 @@ impl LoadedKeys {
                 create_private(directory)?;
                 file::with_suffix(&canonical(directory).join(FILE), ".spare")
             }
-            (Place::File(path), false) => canonical(path),
-            (Place::Directories(_), false) => bail!(
+            (KeyLocation::File(path), false) => canonical(path),
+            (KeyLocation::Directories(_), false) => bail!(
                 "the server writes {FILE} in its directories by itself: add --spare for a copy in its state directory"
             ),
         };

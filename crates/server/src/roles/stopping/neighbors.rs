@@ -47,7 +47,7 @@ pub(in crate::roles) struct Neighbors {
     dialer: Dialer,
     caller: CallerIdentity,
     service: TurnsService,
-    known: HashMap<Registration, History>,
+    known: HashMap<Registration, Observation>,
 }
 
 /// Result of querying all neighbors.
@@ -88,7 +88,7 @@ struct Registration {
     address: String,
 }
 
-struct History {
+struct Observation {
     /// `None` if the address is invalid.
     channel: Option<Channel>,
     /// Whether this process has ever found the neighbor available.
@@ -207,12 +207,15 @@ impl Neighbors {
         };
         let mut queries = Vec::new();
         for node in &registrations {
-            let history = self.known.entry(node.clone()).or_insert_with(|| History {
-                channel: self.dialer.connect_node(role, node.id, &node.address).ok(),
-                was_available: false,
-                absence: None,
-            });
-            let channel = history.channel.clone();
+            let observation = self
+                .known
+                .entry(node.clone())
+                .or_insert_with(|| Observation {
+                    channel: self.dialer.connect_node(role, node.id, &node.address).ok(),
+                    was_available: false,
+                    absence: None,
+                });
+            let channel = observation.channel.clone();
             let caller = self.caller.to(node.id);
             queries.push(async move { get_turn(channel?, caller).await });
         }
@@ -224,17 +227,17 @@ impl Neighbors {
         let mut absences = Vec::new();
         for (node, response) in registrations.into_iter().zip(&responses) {
             let mut condition = condition(response.as_ref(), lagging.contains(&node.id));
-            let history = self.known.get_mut(&node).expect("inserted above");
+            let observation = self.known.get_mut(&node).expect("inserted above");
             if let Condition::Absent { duration, .. } = &mut condition {
-                *duration = history.record_absence(now, longest_absence(&reported, &node));
+                *duration = observation.record_absence(now, longest_absence(&reported, &node));
                 absences.push(Absence {
                     node: node.id.get(),
                     incarnation: node.incarnation,
                     duration_ms: cairn_runtime::millis(*duration),
                 });
             } else {
-                history.was_available = true;
-                history.absence = None;
+                observation.was_available = true;
+                observation.absence = None;
             }
             neighbors.push(Neighbor {
                 id: node.id,
@@ -259,7 +262,7 @@ impl Neighbors {
     }
 }
 
-impl History {
+impl Observation {
     /// Records that the neighbor is absent, and returns for how long it has been. `reported` is the duration
     /// according to other nodes. It counts only if the absence is older than this process.
     fn record_absence(&mut self, now: Duration, reported: Duration) -> Duration {

@@ -78,7 +78,7 @@ impl GroupMargins {
             let margin = margin_of(layout, group, inputs);
             let takes_new_objects = margin != Margin::Exceeded
                 && written_pools.contains(&group.pool)
-                && !layout.is_crowded(group.id);
+                && !layout.is_poorly_spread(group.id);
             if takes_new_objects {
                 written = written.weakest(margin);
             } else {

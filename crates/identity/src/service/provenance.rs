@@ -5,20 +5,20 @@ use sha2::{Digest, Sha256};
 
 use super::IdentityService;
 use crate::resolve::{Holder, Resolver};
-use crate::token::{KeyOrigin, Origin};
+use crate::token::{KeyProvenance, Provenance};
 use crate::{
     AccessKey, Directory, IdentityError, KeyTerms, OidcProvider, User, UserKind, key_pair,
 };
 
 impl IdentityService {
-    /// Returns the holder of a credential's permissions; `None` if any part of its origin is revoked.
+    /// Returns the holder of a credential's permissions; `None` if any part of its provenance is revoked.
     pub(super) fn holder<'a>(
         &self,
         resolver: &mut Resolver<'a>,
-        origin: &Origin,
+        provenance: &Provenance,
     ) -> Result<Option<Holder<'a>>, IdentityError> {
         let mut holder = None;
-        let is_source_valid = match (&origin.key, &origin.federation) {
+        let is_source_valid = match (&provenance.key, &provenance.federation) {
             (Some(key), None) => {
                 holder = self.key_holder(resolver, key)?;
                 holder.is_some()
@@ -31,7 +31,7 @@ impl IdentityService {
             }
             _ => false,
         };
-        for id in &origin.roles {
+        for id in &provenance.roles {
             holder = resolver.read_active(id).map(Holder::Role);
             if holder.is_none() {
                 break;
@@ -45,12 +45,12 @@ impl IdentityService {
         terms.is_some_and(|terms| terms.is_expired(self.now()))
     }
 
-    /// Describes a stored access key as the origin of credentials.
-    pub(super) fn key_origin(
+    /// Describes a stored access key as the provenance of credentials.
+    pub(super) fn key_provenance(
         &self,
         user: &User,
         key: &AccessKey,
-    ) -> Result<KeyOrigin, IdentityError> {
+    ) -> Result<KeyProvenance, IdentityError> {
         // The sealed form of an IAM user's secret never changes; the others change with the master key.
         let fingerprint = if user.kind() == UserKind::Iam {
             fingerprint(key.created_ms, &key.sealed)
@@ -58,7 +58,7 @@ impl IdentityService {
             let secret = key_pair::open_of_account(self.cluster_keys(), user, key)?;
             fingerprint(key.created_ms, secret.expose().as_bytes())
         };
-        Ok(KeyOrigin {
+        Ok(KeyProvenance {
             access_key: key.id.clone(),
             user_id: Some(user.entity.id.clone()),
             fingerprint,
@@ -86,19 +86,20 @@ impl IdentityService {
     fn key_holder<'a>(
         &self,
         resolver: &mut Resolver<'a>,
-        origin: &KeyOrigin,
+        provenance: &KeyProvenance,
     ) -> Result<Option<Holder<'a>>, IdentityError> {
-        let access_key = &origin.access_key;
-        let Some(user_id) = &origin.user_id else {
+        let access_key = &provenance.access_key;
+        let Some(user_id) = &provenance.user_id else {
             let secret = self.root_secret(resolver.directory, access_key);
-            let is_same = secret.is_some_and(|secret| of_root_key(access_key, secret) == *origin);
+            let is_same =
+                secret.is_some_and(|secret| of_root_key(access_key, secret) == *provenance);
             return Ok(is_same.then_some(Holder::ClusterRoot));
         };
         if let Some(user) = resolver.read_active::<User>(user_id)
             && let Some(key) = user.key(access_key)
             && !user.is_suspended
             && key.is_active
-            && self.key_origin(user, key)? == *origin
+            && self.key_provenance(user, key)? == *provenance
         {
             resolver.key_terms = user.key_terms.get(access_key);
             let expiry_ms = resolver.key_terms.and_then(|terms| terms.expires_ms);
@@ -112,9 +113,9 @@ impl IdentityService {
     }
 }
 
-/// Describes a configured key of the cluster's root user as the origin of credentials.
-pub(super) fn of_root_key(access_key: &str, secret: &SecretKey) -> KeyOrigin {
-    KeyOrigin {
+/// Describes a configured key of the cluster's root user as the provenance of credentials.
+pub(super) fn of_root_key(access_key: &str, secret: &SecretKey) -> KeyProvenance {
+    KeyProvenance {
         access_key: access_key.to_owned(),
         user_id: None,
         fingerprint: fingerprint(0, secret.expose().as_bytes()),

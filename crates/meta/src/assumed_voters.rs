@@ -1,7 +1,7 @@
 //! Lets exactly half of a group's voters act for it, if all replicas run in one process.
 //!
-//! Half of the voters share a member with every majority, so together they have every committed entry. A stand-in
-//! takes the place of one absent voter and agrees to everything. Elections and commits then need all the present
+//! Half of the voters share a member with every majority, so together they have every committed entry. One absent
+//! voter is assumed to agree to everything. Elections and commits then need all the present
 //! voters, and can remove the absent ones in the usual way.
 //!
 //! The two halves share no member. The caller must therefore be certain that the other half has not acted alone,
@@ -15,25 +15,25 @@ use cairn_types::id::{GroupId, NodeId};
 
 /// Absent voters whose responses are assumed. Clones share the set.
 #[derive(Debug, Clone, Default)]
-pub struct StandIns(Arc<RwLock<BTreeSet<(u16, u64)>>>);
+pub struct AssumedVoters(Arc<RwLock<BTreeSet<(u16, u64)>>>);
 
-impl StandIns {
+impl AssumedVoters {
     /// Responds for a voter from now on. Its replica must not run until `clear` is called.
     pub fn add(&self, group: GroupId, node: NodeId) {
         self.0.write().insert((group.get(), node.get()));
     }
 
-    /// Ends all stand-ins. Call this once their nodes have left the groups: a leader assumes that they have its log.
+    /// Stops assuming responses. Call this once the absent nodes have left the groups: a leader assumes that they have its log.
     pub fn clear(&self) {
         self.0.write().clear();
     }
 
-    /// Whether no group has a stand-in.
+    /// Whether no group has an assumed voter.
     pub fn is_empty(&self) -> bool {
         self.0.read().is_empty()
     }
 
-    /// Whether a voter of a group has a stand-in.
+    /// Whether the responses of a voter of a group are assumed.
     pub fn contains(&self, group: u16, node: u64) -> bool {
         self.0.read().contains(&(group, node))
     }

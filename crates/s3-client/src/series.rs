@@ -1,7 +1,7 @@
 //! Stream of any length in a bucket, written and read with the memory of one part.
 //!
-//! An S3 object has at most 10,000 parts, so a long stream is cut into *volumes* of 64 GiB: the objects `name`,
-//! `name.1`, `name.2` and so on. All volumes but the last one are full. These names and lengths are a stored
+//! An S3 object has at most 10,000 parts, so a long stream is cut into a series of objects of 64 GiB: `name`,
+//! `name.1`, `name.2` and so on. All objects but the last one are full. These names and lengths are a stored
 //! format.
 
 use std::io;
@@ -10,58 +10,58 @@ use bytes::{Bytes, BytesMut};
 
 use crate::bucket::{Bucket, OpenUpload};
 
-/// Bytes per request. A volume has 8,192 such parts, fewer than S3 allows.
+/// Bytes per request. An object has 8,192 such parts, fewer than S3 allows.
 const PART_LEN: usize = 8 << 20;
 
-/// Length of a full volume in bytes, a multiple of `PART_LEN`. A longer one would need longer parts, and so more
+/// Length of a full object in bytes, a multiple of `PART_LEN`. A longer one would need longer parts, and so more
 /// memory for each transfer.
-const VOLUME_LEN: u64 = 64 << 30;
+const OBJECT_LEN: u64 = 64 << 30;
 
-/// Maximum number of volumes, which together hold more than the largest S3 object, which has 10,000 parts of 5 GiB.
-const VOLUMES_MAX: u64 = 1024;
+/// Maximum number of objects, which together hold more than the largest S3 object, which has 10,000 parts of 5 GiB.
+const OBJECTS_MAX: u64 = 1024;
 
 /// Objects that hold one stream.
 #[derive(Debug)]
-pub struct Volumes<'a> {
+pub struct ObjectSeries<'a> {
     bucket: &'a Bucket,
     name: String,
     pub(crate) part_len: usize,
-    pub(crate) volume_len: u64,
+    pub(crate) object_len: u64,
 }
 
 /// Writer of a stream. After an error or a dropped future, the stream can only be deleted.
-pub struct VolumeWriter<'a> {
-    volumes: Volumes<'a>,
+pub struct SeriesWriter<'a> {
+    series: ObjectSeries<'a>,
     /// Bytes of the next part.
     part: BytesMut,
     /// Bytes that were sent.
     offset: u64,
-    /// Upload of the current volume, once a part of it was sent.
+    /// Upload of the current object, once a part of it was sent.
     upload: Option<OpenUpload>,
 }
 
 /// Reader of a stream, with one request per part.
-pub struct VolumeReader<'a> {
-    volumes: Volumes<'a>,
+pub struct SeriesReader<'a> {
+    series: ObjectSeries<'a>,
     offset: u64,
     len: u64,
 }
 
-impl<'a> Volumes<'a> {
+impl<'a> ObjectSeries<'a> {
     /// Refers to the stream with this name, which need not exist.
     pub fn new(bucket: &'a Bucket, name: String) -> Self {
         Self {
             bucket,
             name,
             part_len: PART_LEN,
-            volume_len: VOLUME_LEN,
+            object_len: OBJECT_LEN,
         }
     }
 
     /// Returns a writer. A name must be written only once.
-    pub fn writer(self) -> VolumeWriter<'a> {
-        VolumeWriter {
-            volumes: self,
+    pub fn writer(self) -> SeriesWriter<'a> {
+        SeriesWriter {
+            series: self,
             part: BytesMut::new(),
             offset: 0,
             upload: None,
@@ -69,9 +69,9 @@ impl<'a> Volumes<'a> {
     }
 
     /// Returns a reader of the first `len` bytes.
-    pub fn reader(self, len: u64) -> VolumeReader<'a> {
-        VolumeReader {
-            volumes: self,
+    pub fn reader(self, len: u64) -> SeriesReader<'a> {
+        SeriesReader {
+            series: self,
             offset: 0,
             len,
         }
@@ -83,45 +83,45 @@ impl<'a> Volumes<'a> {
     /// When the server does not reply, or rejects a request. Repeating the call continues the work.
     pub async fn delete(&self) -> io::Result<()> {
         let mut existing = Vec::new();
-        for index in 0..VOLUMES_MAX {
-            let name = self.name_at(index * self.volume_len);
+        for index in 0..OBJECTS_MAX {
+            let name = self.name_at(index * self.object_len);
             self.bucket.abort_uploads(&name).await?;
             let len = self.bucket.len_of(&name).await?;
             existing.extend(len.map(|_| name));
-            if len != Some(self.volume_len) {
+            if len != Some(self.object_len) {
                 break;
             }
         }
-        // The last volume goes first, so that an interruption leaves no gap that would hide later ones.
+        // The last object goes first, so that an interruption leaves no gap that would hide later ones.
         while let Some(name) = existing.pop() {
             self.bucket.delete(&name).await?;
         }
         Ok(())
     }
 
-    /// Returns the name of the volume that holds the byte at `offset`.
+    /// Returns the name of the object that holds the byte at `offset`.
     fn name_at(&self, offset: u64) -> String {
-        match offset / self.volume_len {
+        match offset / self.object_len {
             0 => self.name.clone(),
             index => format!("{}.{index}", self.name),
         }
     }
 }
 
-impl VolumeWriter<'_> {
+impl SeriesWriter<'_> {
     /// Appends a copy of the bytes, because a part must be whole before it can be signed.
     ///
     /// # Errors
     /// When the server does not reply, or rejects a request.
     pub async fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         while !bytes.is_empty() {
-            if self.part.len() == self.volumes.part_len {
+            if self.part.len() == self.series.part_len {
                 let end = self.offset + self.part.len() as u64;
-                self.send_part(end.is_multiple_of(self.volumes.volume_len))
+                self.send_part(end.is_multiple_of(self.series.object_len))
                     .await?;
-                self.part.reserve(self.volumes.part_len);
+                self.part.reserve(self.series.part_len);
             }
-            let room = self.volumes.part_len - self.part.len();
+            let room = self.series.part_len - self.part.len();
             let (head, rest) = bytes.split_at(room.min(bytes.len()));
             self.part.extend_from_slice(head);
             bytes = rest;
@@ -129,7 +129,7 @@ impl VolumeWriter<'_> {
         Ok(())
     }
 
-    /// Ends the stream and returns its length. By then, the server has confirmed the length of each volume.
+    /// Ends the stream and returns its length. By then, the server has confirmed the length of each object.
     ///
     /// # Errors
     /// When the server does not reply, rejects a request, or has not stored all bytes.
@@ -138,44 +138,44 @@ impl VolumeWriter<'_> {
         Ok(self.offset)
     }
 
-    async fn send_part(&mut self, ends_volume: bool) -> io::Result<()> {
-        let bucket = self.volumes.bucket;
-        let name = self.volumes.name_at(self.offset);
+    async fn send_part(&mut self, ends_object: bool) -> io::Result<()> {
+        let bucket = self.series.bucket;
+        let name = self.series.name_at(self.offset);
         let part = self.part.split().freeze();
-        let volume_len = self.offset % self.volumes.volume_len + part.len() as u64;
+        let object_len = self.offset % self.series.object_len + part.len() as u64;
         self.offset += part.len() as u64;
         let mut upload = match self.upload.take() {
             Some(upload) => upload,
-            None if ends_volume => {
+            None if ends_object => {
                 bucket.put(&name, part).await?;
-                return confirm(bucket, &name, volume_len).await;
+                return confirm(bucket, &name, object_len).await;
             }
             None => bucket.create_upload(&name).await?,
         };
         bucket.put_part(&mut upload, part).await?;
-        if ends_volume {
+        if ends_object {
             bucket.complete_upload(upload).await?;
-            return confirm(bucket, &name, volume_len).await;
+            return confirm(bucket, &name, object_len).await;
         }
         self.upload = Some(upload);
         Ok(())
     }
 }
 
-impl VolumeReader<'_> {
+impl SeriesReader<'_> {
     /// Returns the next bytes, up to 8 MiB; `None` at the end. Cancel safe.
     ///
     /// # Errors
-    /// When the server does not reply, or rejects the request; also if a volume is missing or too short.
+    /// When the server does not reply, or rejects the request; also if an object is missing or too short.
     pub async fn next(&mut self) -> io::Result<Option<Bytes>> {
-        let volumes = &self.volumes;
-        let len = (self.len - self.offset).min(volumes.part_len as u64);
+        let series = &self.series;
+        let len = (self.len - self.offset).min(series.part_len as u64);
         if len == 0 {
             return Ok(None);
         }
-        let name = volumes.name_at(self.offset);
-        let start = self.offset % volumes.volume_len;
-        let bytes = volumes.bucket.get_range(&name, start..start + len).await?;
+        let name = series.name_at(self.offset);
+        let start = self.offset % series.object_len;
+        let bytes = series.bucket.get_range(&name, start..start + len).await?;
         self.offset += len;
         Ok(Some(bytes))
     }

@@ -7,7 +7,7 @@ use super::error::RewindError;
 use super::messages::Rewind;
 
 /// State of a key now, and at the time of the rewind. `None` stands for a delete marker or for no version.
-pub(super) struct History {
+pub(super) struct KeyStates {
     pub(super) key: String,
     pub(super) current: Option<Version>,
     pub(super) earlier: Option<Version>,
@@ -17,11 +17,11 @@ pub(super) struct History {
 
 /// Consecutive keys. Only the last page can be empty.
 pub(super) struct Page {
-    pub(super) histories: Vec<History>,
+    pub(super) states: Vec<KeyStates>,
     pub(super) is_last: bool,
 }
 
-impl History {
+impl KeyStates {
     pub(super) fn is_untouched(&self) -> bool {
         self.current == self.earlier
     }
@@ -55,35 +55,38 @@ pub(super) async fn page(
     let caller = bucket.caller;
     let listing = bucket.versions(&rewind.prefix);
     let mut walker = Walker::new(&caller.client, listing, Marker::after(after));
-    let mut histories: Vec<History> = Vec::new();
+    let mut states: Vec<KeyStates> = Vec::new();
     // Key of which only later versions have been seen so far. The newest version of a key is listed first.
-    let mut open: Option<History> = None;
-    while histories.is_empty()
+    let mut open: Option<KeyStates> = None;
+    while states.is_empty()
         && let Some(listed) = caller.call(walker.next_page()).await?
     {
         for version in listed.versions {
             let key = version.key.clone();
-            histories.extend(open.take_if(|history| history.key != key));
-            if histories.last().is_some_and(|history| history.key == key) {
+            states.extend(open.take_if(|key_states| key_states.key != key));
+            if states
+                .last()
+                .is_some_and(|key_states| key_states.key == key)
+            {
                 continue;
             }
             let changed_ms = modified_ms(&version)?;
             let unless_marker = Some(version).filter(|version| version.len.is_some());
-            let history = open.get_or_insert_with(|| History {
+            let key_states = open.get_or_insert_with(|| KeyStates {
                 key,
                 current: unless_marker.clone(),
                 earlier: None,
                 changed_ms,
             });
             if changed_ms / 1000 <= rewind.time_ms / 1000 {
-                history.earlier = unless_marker;
-                histories.extend(open.take());
+                key_states.earlier = unless_marker;
+                states.extend(open.take());
             }
         }
     }
     let is_last = walker.is_finished();
-    histories.extend(open.filter(|_| is_last));
-    Ok(Page { histories, is_last })
+    states.extend(open.filter(|_| is_last));
+    Ok(Page { states, is_last })
 }
 
 /// Returns the time at which a version was written, in milliseconds since 1970.

@@ -1,7 +1,7 @@
 //! Queues for keys whose work takes long. Each has limits of its own, so that a slow or unreachable cold tier
 //! delays only the keys that need it.
 //!
-//! A waiting key costs neither a write nor memory: it stays due, and its lane keeps only a range of the
+//! A waiting key costs neither a write nor memory: it stays due, and its queue keeps only a range of the
 //! schedule that contains it.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -19,8 +19,8 @@ use super::backlog::{Backlog, DueRange};
 use super::group::GroupWorker;
 use super::{batch, job};
 
-/// Maximum number of jobs per lane in a group, and of transfers per lane in the process, for each node that
-/// shares the lane's transfers.
+/// Maximum number of jobs per queue in a group, and of transfers per queue in the process, for each node that
+/// shares the queue's transfers.
 const CONCURRENCY: usize = 4;
 
 /// Maximum number of nodes by which `CONCURRENCY` is multiplied.
@@ -32,17 +32,17 @@ const TRANSFER_PERMITS: u8 = 60;
 /// Pauses of a key whose transfer has failed.
 const KEY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(10));
 
-/// Pauses before a transfer if the previous ones of its lane have failed.
-const LANE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(3));
+/// Pauses before a transfer if the previous ones of its queue have failed.
+const QUEUE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(3));
 
 /// Maximum number of keys whose failures are counted. Beyond it, all counts start again.
 const FAILING_KEYS_MAX: usize = 4096;
 
 pub(super) type BucketKey = (BucketId, ObjectKey);
 
-/// Kind of slow work. A key with several kinds waits in the first lane.
+/// Kind of slow work. A key with several kinds waits in the queue of the first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Lane {
+pub(super) enum WorkKind {
     /// Restores of versions of this class.
     Restore(StorageClass),
     /// Moves to the pool or tier of one class, so that a dead tier delays no other class.
@@ -51,9 +51,9 @@ pub(super) enum Lane {
     LongHistory,
 }
 
-/// Lanes of one data group.
-pub(super) struct Lanes {
-    queues: BTreeMap<Lane, LaneQueue>,
+/// Queues of one data group.
+pub(super) struct Queues {
+    by_kind: BTreeMap<WorkKind, Queue>,
     /// Ranges with keys whose jobs are running or about to run.
     started: Mutex<Backlog>,
     /// Keys with a running job.
@@ -63,63 +63,63 @@ pub(super) struct Lanes {
 }
 
 #[derive(Default)]
-struct LaneQueue {
+struct Queue {
     backlog: Mutex<Backlog>,
     added: Notify,
 }
 
 /// Exclusive right to run a job for a key, until it is dropped.
 pub(super) struct Claim<'a> {
-    lanes: &'a Lanes,
+    queues: &'a Queues,
     key: BucketKey,
 }
 
-/// Limit on the transfers of one lane in the process.
+/// Limit on the transfers of one queue in the process.
 pub(super) struct TransferSlots {
     permits: Semaphore,
     backoff: Mutex<Backoff>,
 }
 
-/// Runs the jobs of a lane, forever. Cancel safe.
-pub(super) async fn run(worker: &GroupWorker<'_>, lane: Lane) {
-    let pages = stream::repeat(lane).then(|lane| Box::pin(next_jobs(worker, lane)));
+/// Runs the jobs of a queue, forever. Cancel safe.
+pub(super) async fn run(worker: &GroupWorker<'_>, kind: WorkKind) {
+    let pages = stream::repeat(kind).then(|kind| Box::pin(next_jobs(worker, kind)));
     let keys = pages.flat_map(stream::iter).boxed();
-    // The target of a class can change while the lane runs, so the jobs suffice for a pool.
-    let nodes = match lane {
-        Lane::Transition(_) => worker
+    // The target of a class can change while the queue runs, so the jobs suffice for a pool.
+    let nodes = match kind {
+        WorkKind::Transition(_) => worker
             .process
             .topology
             .current()
             .topology()
             .meta_nodes
             .len(),
-        Lane::Restore(_) | Lane::LongHistory => 1,
+        WorkKind::Restore(_) | WorkKind::LongHistory => 1,
     };
     let jobs = CONCURRENCY * nodes.clamp(1, NODES_MAX.into());
     keys.for_each_concurrent(jobs, |key| job::run(worker, key))
         .await;
 }
 
-/// Returns the keys of a lane in its next page. If there is no page, waits for one and returns no keys.
-async fn next_jobs(worker: &GroupWorker<'_>, lane: Lane) -> Vec<BucketKey> {
-    let queue = worker.lanes.queue(lane);
+/// Returns the keys of a queue in its next page. If there is no page, waits for one and returns no keys.
+async fn next_jobs(worker: &GroupWorker<'_>, kind: WorkKind) -> Vec<BucketKey> {
+    let queue = worker.queues.queue(kind);
     let Some(range) = queue.backlog.lock().pop() else {
         queue.added.notified().await;
         return Vec::new();
     };
-    let mut outcome = batch::process_page(worker, range, Some(lane)).await;
+    let mut outcome = batch::process_page(worker, range, Some(kind)).await;
     queue.backlog.lock().append(&mut outcome.rest);
     outcome.jobs
 }
 
-impl Lane {
+impl WorkKind {
     pub(super) fn all() -> impl Iterator<Item = Self> {
         let restores = StorageClass::ALL.map(Self::Restore).into_iter();
         let transitions = StorageClass::ALL.map(Self::Transition);
         restores.chain(transitions).chain([Self::LongHistory])
     }
 
-    /// Returns the number of nodes that share the lane's transfers. Only copies between pools run elsewhere.
+    /// Returns the number of nodes that share the queue's transfers. Only copies between pools run elsewhere.
     pub(super) fn node_count(self, worker: &GroupWorker<'_>) -> u8 {
         let process = worker.process;
         match self {
@@ -139,11 +139,11 @@ impl Lane {
     }
 }
 
-impl Lanes {
+impl Queues {
     pub(super) fn new() -> Self {
         Self {
-            queues: Lane::all()
-                .map(|lane| (lane, LaneQueue::default()))
+            by_kind: WorkKind::all()
+                .map(|kind| (kind, Queue::default()))
                 .collect(),
             started: Mutex::default(),
             claimed: Mutex::default(),
@@ -151,9 +151,9 @@ impl Lanes {
         }
     }
 
-    /// Adds a range that contains keys of a lane.
-    pub(super) fn add(&self, lane: Lane, range: DueRange) {
-        let queue = self.queue(lane);
+    /// Adds a range that contains keys of a queue.
+    pub(super) fn add(&self, kind: WorkKind, range: DueRange) {
+        let queue = self.queue(kind);
         queue.backlog.lock().push(range);
         queue.added.notify_one();
     }
@@ -163,10 +163,10 @@ impl Lanes {
         self.started.lock().push(range);
     }
 
-    /// Empties the lanes, and returns one range with all keys that may be unfinished.
+    /// Empties the queues, and returns one range with all keys that may be unfinished.
     pub(super) fn take_unfinished(&self) -> Option<DueRange> {
         let mut all = std::mem::take(&mut *self.started.lock());
-        for queue in self.queues.values() {
+        for queue in self.by_kind.values() {
             all.append(&mut queue.backlog.lock());
         }
         all.into_span()
@@ -175,7 +175,7 @@ impl Lanes {
     /// Claims a key; `None` if it has a running job.
     pub(super) fn claim(&self, key: BucketKey) -> Option<Claim<'_>> {
         let is_new = self.claimed.lock().insert(key.clone());
-        is_new.then(|| Claim { lanes: self, key })
+        is_new.then(|| Claim { queues: self, key })
     }
 
     pub(super) fn is_claimed(&self, key: &BucketKey) -> bool {
@@ -198,14 +198,14 @@ impl Lanes {
         self.failures.lock().remove(key);
     }
 
-    fn queue(&self, lane: Lane) -> &LaneQueue {
-        self.queues.get(&lane).expect("every lane has a queue")
+    fn queue(&self, kind: WorkKind) -> &Queue {
+        self.by_kind.get(&kind).expect("every kind has a queue")
     }
 }
 
 impl Drop for Claim<'_> {
     fn drop(&mut self) {
-        self.lanes.claimed.lock().remove(&self.key);
+        self.queues.claimed.lock().remove(&self.key);
     }
 }
 
@@ -213,7 +213,7 @@ impl TransferSlots {
     pub(super) fn new() -> Self {
         Self {
             permits: Semaphore::new(CONCURRENCY * usize::from(TRANSFER_PERMITS)),
-            backoff: Mutex::new(LANE_BACKOFF),
+            backoff: Mutex::new(QUEUE_BACKOFF),
         }
     }
 
@@ -250,22 +250,22 @@ mod tests {
 
     #[test]
     fn key_has_one_job_at_a_time() {
-        let lanes = Lanes::new();
-        let claim = lanes.claim(key("a")).unwrap();
-        assert!(lanes.claim(key("a")).is_none());
-        assert!(lanes.is_claimed(&key("a")));
+        let queues = Queues::new();
+        let claim = queues.claim(key("a")).unwrap();
+        assert!(queues.claim(key("a")).is_none());
+        assert!(queues.is_claimed(&key("a")));
         drop(claim);
-        assert!(lanes.claim(key("a")).is_some());
+        assert!(queues.claim(key("a")).is_some());
     }
 
     #[test]
     fn backoff_of_a_key_grows_to_its_limit_and_does_not_affect_other_keys() {
-        let lanes = Lanes::new();
-        let fail = |name| lanes.record_failure(&key(name)).as_secs();
+        let queues = Queues::new();
+        let fail = |name| queues.record_failure(&key(name)).as_secs();
         let pauses: Vec<_> = (0..100).map(|_| fail("a")).collect();
         assert_eq!((&pauses[..3], pauses[99]), (&[1, 2, 4][..], 600));
         assert_eq!(fail("b"), 1);
-        lanes.forget_failures(&key("a"));
+        queues.forget_failures(&key("a"));
         assert_eq!(fail("a"), 1);
     }
 }
