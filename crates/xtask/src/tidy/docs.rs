@@ -1,6 +1,7 @@
 //! Checks the manual: generated tables must be current, links must hold, and pages must keep their form.
 
 mod form;
+mod glossary;
 mod links;
 mod markdown;
 
@@ -12,6 +13,7 @@ use crate::docs::{self, GeneratedTable};
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = generated_tables(tree);
     found.extend(form::check(tree));
+    found.extend(glossary::check(tree));
     found.extend(links::check(tree));
     found
 }
