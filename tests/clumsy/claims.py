@@ -59,7 +59,7 @@ def read_everything(owner: Owner, promise: str) -> str | None:
 
 
 def restart_a_copy(owner: Owner, _is_healthy: bool) -> str | None:
-    with owner.discarding(owner.twin("copy")) as copy:
+    with owner.discarding(owner.identical_clone("copy")) as copy:
         return start_and_compare(owner, copy)
 
 
@@ -74,7 +74,7 @@ def lose_disks(owner: Owner, promise: tuple[int, bool]) -> str | None:
     # The loss of a disk that is harmed already would show little. A second attempt loses the same disks.
     draw = random.Random(f"{owner.seed} {sum(map(len, owner.model.writes.values()))}")
     disks = sorted(owner.disks, key=lambda disk: (disk in owner.harmed, draw.random()))
-    with owner.discarding(owner.twin("copy")) as copy:
+    with owner.discarding(owner.identical_clone("copy")) as copy:
         owner.shell.run(f"rm -rf {' '.join(str(copy.outside(disk)) for disk in disks[:count])}")
         if needs_key:
             owner.write_keys([copy.outside(copy.configuration.key_file)])
@@ -171,7 +171,7 @@ def read_room(_owner: Owner, status: Status) -> int | None:
 
 
 def store_small_objects(owner: Owner, count: int) -> str | None:
-    with owner.discarding(owner.twin("copy")) as copy:
+    with owner.discarding(owner.identical_clone("copy")) as copy:
         if refusal := copy.start_or_get_refusal():
             return f"{copy.name} does not start: {refusal}"
         for number in range(count):

@@ -204,17 +204,17 @@ class Owner(Operator):
         self.machine.copy_to(root)
         return self.new_machine(root.name, replace(self.machine.configuration, places={}))
 
-    def twin(self, name: str) -> Machine:
+    def identical_clone(self, name: str) -> Machine:
         """Returns a clone that the server cannot tell from its original, like a snapshot of a virtual machine.
 
         A server knows its own directories by the inodes of their labels, so the two machines share those files.
         """
-        twin = self.clone(name)
+        clone = self.clone(name)
         for disk in self.disks:
             label = disk / "disk/label"
-            if label.exists() and twin.outside(label).exists():
-                self.shell.run(f"ln -f {label} {twin.outside(label)}")
-        return twin
+            if label.exists() and clone.outside(label).exists():
+                self.shell.run(f"ln -f {label} {clone.outside(label)}")
+        return clone
 
     @contextlib.contextmanager
     def discarding(self, machine: Machine) -> Iterator[Machine]:

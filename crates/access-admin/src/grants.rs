@@ -40,8 +40,8 @@ pub use edit::StoredChange;
 pub use error::{Field, GrantError};
 pub use holder::Holder;
 pub use model::{
-    Access, BucketFolder, Creation, Grant, GrantSpec, Granted, NewKey, OtherAccess, Person,
-    PersonKind, Revoked, Right, Scope, Source,
+    Access, AccessSource, BucketFolder, Creation, Grant, GrantSpec, Granted, NewKey, OtherAccess,
+    Person, PersonKind, Revoked, Right, Scope,
 };
 pub use name::check_name;
 
@@ -76,7 +76,7 @@ pub struct Grants {
     identities: IdentityService,
     buckets: Buckets,
     source: Arc<dyn RuleSource>,
-    /// ARNs and places of the grants that provisioning has given since this process started.
+    /// ARNs and paths of the grants that provisioning has given since this process started.
     provisioned: Arc<Mutex<BTreeSet<(String, String)>>>,
 }
 
@@ -92,8 +92,8 @@ impl Grants {
     }
 
     /// Records whether a provisioning file has a grant, so that its revocation can warn of the file.
-    pub fn set_provisioned(&self, who: &Person, place: &BucketFolder, is_provisioned: bool) {
-        let entry = (who.arn.clone(), place.to_string());
+    pub fn set_provisioned(&self, who: &Person, location: &BucketFolder, is_provisioned: bool) {
+        let entry = (who.arn.clone(), location.to_string());
         let mut provisioned = self.provisioned.lock();
         if is_provisioned {
             provisioned.insert(entry);
@@ -102,15 +102,15 @@ impl Grants {
         }
     }
 
-    /// Returns the places of those grants that a provisioning file has.
+    /// Returns the paths of those grants that a provisioning file has.
     fn provisioned_among(&self, grants: &[Grant]) -> Vec<String> {
         let provisioned = self.provisioned.lock();
         let entries = grants
             .iter()
-            .map(|grant| (grant.who.arn.clone(), grant.place()));
+            .map(|grant| (grant.who.arn.clone(), grant.path()));
         entries
             .filter(|entry| provisioned.contains(entry))
-            .map(|(_, place)| place)
+            .map(|(_, path)| path)
             .collect()
     }
 

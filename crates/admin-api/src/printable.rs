@@ -1,7 +1,7 @@
 //! Makes the text of users and other servers safe to show in terminals and pages.
 //!
-//! A character that a terminal obeys, or that reorders the text around it, becomes a mark such as `⟨U+202E⟩`. The
-//! command line applies [`text`] or [`json`] to all that it writes, and the console applies [`text`] to each page.
+//! A character that a terminal obeys, or that reorders the text around it, becomes a placeholder such as `⟨U+202E⟩`.
+//! The command line applies [`text`] or [`json`] to all that it writes, and the console applies [`text`] to each page.
 
 use std::fmt::{Display, Write};
 

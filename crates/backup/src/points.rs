@@ -24,6 +24,6 @@ pub(crate) use list::{Histories, lacking_imports};
 pub use list::{PointListing, has_other_server, list};
 pub(crate) use load::OpenPoint;
 pub(crate) use read::PointReader;
-pub use save::Origin;
 pub(crate) use save::SaveProgress;
+pub use save::SourceStore;
 pub use stored::StoredPoint;

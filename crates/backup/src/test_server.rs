@@ -28,7 +28,7 @@ use cairn_types::namespace::data::WriteCondition;
 
 use crate::histories::{BackupContents, PlaceSettings, SharedPlaces};
 use crate::places::Location;
-use crate::points::Origin;
+use crate::points::SourceStore;
 use crate::schedule::{LocalMetadata, LocalNode, Schedule, ScheduleParts, ScheduleSettings};
 use crate::service::BackupService;
 
@@ -152,7 +152,7 @@ impl TestServer {
         };
         let node = self.node.clone();
         let parts = ScheduleParts {
-            origin: Origin {
+            origin: SourceStore {
                 engine: self.engine.clone(),
                 meta: self.meta.clone(),
                 topology: self.topology.clone(),

@@ -23,9 +23,9 @@ const MEMBER_BYTES_PER_DISK: u64 = 192 << 20;
 const MEMBER_MIN_BYTES: u64 = 48 << 30;
 const MEMBER_MAX_BYTES: u64 = 160 << 30;
 
-/// Returns the changes of marks that the sizes of members call for. They leave each pool three quarters of its
-/// usual groups for new blobs, so further ones may follow when the planner has added groups.
-pub fn marks(
+/// Returns the changes of the flag `is_filled` that the sizes of members call for. They leave each pool three
+/// quarters of its usual groups for new blobs, so further ones may follow when the planner has added groups.
+pub fn flag_changes(
     layout: &Layout,
     member_bytes: &dyn Fn(PlacementGroupId) -> u64,
 ) -> Vec<MaintenanceMutation> {
@@ -67,8 +67,8 @@ fn marks_of(
     let emptied = (layout.groups(layout.active_groups(pool.id)))
         .filter(|group| group.is_filled && member_bytes(group.id) < limit / 4)
         .map(|group| (group.id, false));
-    let marks = emptied.take(count).chain(filled.take(count));
-    marks
+    let changes = emptied.take(count).chain(filled.take(count));
+    changes
         .map(|(group, is_filled)| MaintenanceMutation::SetFilled { group, is_filled })
         .collect()
 }

@@ -74,7 +74,7 @@ pub struct PlannedMove {
 /// Reason why a member of a placement group cannot be replaced.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {}", self.reason(), self.advice())]
-pub enum NoPlace {
+pub enum NoReplacement {
     /// The topology has no such group or member.
     Unknown,
     /// All usable disks hold a shard of the group already.
@@ -101,7 +101,7 @@ pub enum NoPlace {
     },
 }
 
-impl NoPlace {
+impl NoReplacement {
     /// Describes the obstacle.
     pub fn reason(&self) -> String {
         match self {
@@ -160,13 +160,13 @@ impl<'a> Replacer<'a> {
     /// Cost: linear in the number of disks.
     ///
     /// # Errors
-    /// See [`NoPlace`].
+    /// See [`NoReplacement`].
     pub fn choose(
         &mut self,
         group: PlacementGroupId,
         shard: u8,
         is_usable: &dyn Fn(DiskId) -> bool,
-    ) -> Result<PlannedMove, NoPlace> {
+    ) -> Result<PlannedMove, NoReplacement> {
         let planned = self.0.best_move(group, shard, is_usable)?;
         self.0.apply(&planned);
         Ok(planned)
@@ -186,7 +186,7 @@ pub fn drain_plan(
     usage: &Usage,
     leaving: &[DiskId],
     is_usable: impl Fn(DiskId) -> bool,
-) -> Result<Vec<PlannedMove>, NoPlace> {
+) -> Result<Vec<PlannedMove>, NoReplacement> {
     let is_leaving = |disk: DiskId| leaving.contains(&disk) || layout.condition(disk).is_draining();
     let mut forecast = Forecast::new(layout, usage, leaving, &is_usable);
     forecast.may_wait = true;

@@ -42,7 +42,7 @@ use cairn_runtime::RwLock;
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::data::Counters;
-use cairn_types::namespace::feed::Origin;
+use cairn_types::namespace::feed::ChangeOrigin;
 use cairn_types::namespace::root::{BucketEntry, BucketState, ClusterInfo};
 use cairn_types::namespace::{
     DataQuery, DataView, Refusal, RootMutation, RootQuery, RootReply, RootView, SettingsGuard,
@@ -69,7 +69,7 @@ pub struct Buckets {
     /// delete a bucket are sent without a guard.
     guard: Option<SettingsGuard>,
     /// Origin that is sent with the same requests as the guard.
-    origin: Option<Arc<Origin>>,
+    origin: Option<Arc<ChangeOrigin>>,
     /// Cached directory entries of active buckets. The absence of a bucket is never cached.
     cache: Arc<RwLock<HashMap<BucketName, Arc<BucketEntry>>>>,
 }
@@ -110,7 +110,7 @@ impl Buckets {
 
     /// Returns this client with the S3 request that the change feed records as the cause of its mutations.
     #[must_use]
-    pub fn with_origin(&self, origin: Arc<Origin>) -> Self {
+    pub fn with_origin(&self, origin: Arc<ChangeOrigin>) -> Self {
         Self {
             origin: Some(origin),
             ..self.clone()

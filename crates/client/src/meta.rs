@@ -34,7 +34,7 @@ use cairn_runtime::phases::{self, Phase};
 use cairn_runtime::{Mutex, SharedClock, disk_sleep, random};
 use cairn_types::cluster::Topology;
 use cairn_types::id::{GroupId, NodeId, RequestId};
-use cairn_types::namespace::feed::Origin;
+use cairn_types::namespace::feed::ChangeOrigin;
 use cairn_types::namespace::{
     DataMutation, Mutation, MutationRequest, Query, Refusal, Reply, SettingsGuard, View,
 };
@@ -100,7 +100,7 @@ impl<T> Indexed<T> {
 pub struct MetaClient {
     shared: Arc<SharedMetaClient>,
     guard: Option<SettingsGuard>,
-    origin: Option<Arc<Origin>>,
+    origin: Option<Arc<ChangeOrigin>>,
     /// Deadline on the monotonic clock. `None`: only the request timeout applies.
     deadline: Option<Duration>,
     /// Set in the clients of [`RepeatedQueries`].
@@ -222,7 +222,7 @@ impl MetaClient {
     }
 
     /// Returns this client with the origin that it sends with each mutation.
-    pub(crate) fn with_origin(self, origin: Option<Arc<Origin>>) -> Self {
+    pub(crate) fn with_origin(self, origin: Option<Arc<ChangeOrigin>>) -> Self {
         Self { origin, ..self }
     }
 

@@ -9,7 +9,7 @@ use cairn_types::namespace::data::{
     Committed, DeleteTarget, Deleted, ListObjects, ListedObject, Rename, RequestedBytes,
     SharedCopy, SharingMutation, WriteCondition, extents,
 };
-use cairn_types::namespace::feed::Origin;
+use cairn_types::namespace::feed::ChangeOrigin;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{
     DataMutation, DataQuery, DataReply, DataView, Refusal, SHARING_VERSION, SettingsGuard,
@@ -55,7 +55,7 @@ impl Objects {
 
     /// Returns this client with an origin for its mutations: see `Buckets::with_origin`.
     #[must_use]
-    pub fn with_origin(&self, origin: Arc<Origin>) -> Self {
+    pub fn with_origin(&self, origin: Arc<ChangeOrigin>) -> Self {
         Self::new(self.buckets.with_origin(origin))
     }
 

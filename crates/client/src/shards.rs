@@ -44,7 +44,7 @@ pub use disks::{
 };
 pub use error::{ShardError, ShardErrorKind};
 use health::KnownDisks;
-pub use reader::{FrameCheck, FrameStream, Frames, ShardList, Slice};
+pub use reader::{FrameCheck, FrameStream, Frames, RequestedFrames, ShardList};
 pub use repair::{
     BATCH_LEN_MAX, BATCH_SHARDS_MAX, Rebuild, Rebuilt, RequestedCell, RootedShard,
     SOURCE_CELLS_LEN_MAX, SourceCell, batch_len,

@@ -7,10 +7,10 @@ use cairn_types::id::{GroupId, UploadId};
 use cairn_types::import::ForeignId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{
-    Committed, CompletedPart, Hold, ListUploads, ListedPart, ListedUpload, PartContent, SharedPart,
-    SharingMutation, Slice, UploadInfo, UploadKey, WriteCondition,
+    Committed, CompletedPart, ListUploads, ListedPart, ListedUpload, PartContent, SharedPart,
+    SharingMutation, Slice, SourceHold, UploadInfo, UploadKey, WriteCondition,
 };
-use cairn_types::namespace::feed::Origin;
+use cairn_types::namespace::feed::ChangeOrigin;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{
     DataMutation, DataQuery, DataReply, DataView, PART_SHARING_VERSION, Refusal, SettingsGuard,
@@ -99,7 +99,7 @@ impl Uploads {
 
     /// Returns this client with an origin for its mutations: see `Buckets::with_origin`.
     #[must_use]
-    pub fn with_origin(&self, origin: Arc<Origin>) -> Self {
+    pub fn with_origin(&self, origin: Arc<ChangeOrigin>) -> Self {
         Self::new(self.buckets.with_origin(origin))
     }
 
@@ -172,7 +172,11 @@ impl Uploads {
     ///
     /// # Errors
     /// See `copy_part`.
-    pub async fn hold_source(&self, bucket: &BucketEntry, hold: &Hold) -> Result<(), MutateError> {
+    pub async fn hold_source(
+        &self,
+        bucket: &BucketEntry,
+        hold: &SourceHold,
+    ) -> Result<(), MutateError> {
         self.check_sharing(bucket, &hold.upload, &hold.from).await?;
         let mutation = DataMutation::Sharing(SharingMutation::HoldSource(Box::new(hold.clone())));
         self.mutate_upload(bucket, &hold.upload, mutation).await?;

@@ -14,7 +14,7 @@ use cairn_runtime::text;
 use cairn_types::mode::Mode;
 use toml::Value;
 
-use crate::load::{Assignment, Draft, Origin};
+use crate::load::{Assignment, Draft, SettingOrigin};
 use crate::settings::{RawValue, Setting};
 use crate::{Config, ConfigError, values};
 
@@ -212,7 +212,7 @@ impl Aliases {
         draft.assign(changes.into_iter().map(|(setting, value)| Assignment {
             setting,
             value,
-            origin: Origin::Variable(alias.name.to_owned()),
+            origin: SettingOrigin::Variable(alias.name.to_owned()),
         }));
         Ok(())
     }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use cairn_s3::cors::Pattern;
 use serde::{Deserialize, Serialize};
 
-use crate::{Config, LogOutputName, RootKeys, Switch};
+use crate::{Config, LogOutputName, RootKeys, Toggle};
 
 /// Host names under which a browser reaches its own machine.
 const LOOPBACK_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
@@ -44,7 +44,7 @@ pub struct DevSection {
     /// File with rules that make selected requests fail on purpose.
     pub faults_file: PathBuf,
     /// Whether the calls that reset the store and change the fault rules are enabled.
-    pub(crate) test_controls: Switch,
+    pub(crate) test_controls: Toggle,
     /// Additional ports of the S3 API, on the same interface as `s3.address`.
     pub extra_ports: Vec<u16>,
     /// Whether the console listens on the interface in `console.address`. If not, it listens on loopback.
@@ -67,7 +67,7 @@ impl Default for DevSection {
             provision_file: PathBuf::new(),
             init_directory: PathBuf::new(),
             faults_file: PathBuf::new(),
-            test_controls: Switch::Auto,
+            test_controls: Toggle::Auto,
             extra_ports: Vec::new(),
             expose_console: true,
             public_url: String::new(),
@@ -78,8 +78,8 @@ impl Default for DevSection {
 impl DevSection {
     /// Disables the test controls unless `dev.test_controls` enables them.
     pub fn require_explicit_test_controls(&mut self) {
-        if self.test_controls == Switch::Auto {
-            self.test_controls = Switch::Off;
+        if self.test_controls == Toggle::Auto {
+            self.test_controls = Toggle::Off;
         }
     }
 
@@ -87,9 +87,9 @@ impl DevSection {
     /// meant for tests, because a reset deletes all objects, even locked ones.
     pub fn has_test_controls(&self, root: &RootKeys) -> bool {
         match self.test_controls {
-            Switch::On => true,
-            Switch::Off => false,
-            Switch::Auto => {
+            Toggle::On => true,
+            Toggle::Off => false,
+            Toggle::Auto => {
                 let has_faults = !self.faults_file.as_os_str().is_empty();
                 self.in_memory || has_faults || root.primary.is_well_known()
             }

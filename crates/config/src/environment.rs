@@ -4,7 +4,7 @@ use cairn_runtime::text;
 
 use crate::alerts::WEBHOOKS;
 use crate::federation::OIDC;
-use crate::load::{Assignment, Origin};
+use crate::load::{Assignment, SettingOrigin};
 use crate::named::{FAMILIES, NamedAssignment, NamedSetting};
 use crate::settings::{RawValue, SETTINGS, Setting};
 use crate::{ConfigError, toml_file, values};
@@ -141,7 +141,7 @@ impl Environment {
             };
             let value = setting.read(&RawValue::Text(typed.clone()), &format!("{typed:?}"));
             if let Some(value) = value.map_err(|reason| ConfigError::named(name, reason))? {
-                let origin = Origin::Variable(name.clone());
+                let origin = SettingOrigin::Variable(name.clone());
                 assignments.push(Assignment {
                     setting,
                     value,
@@ -159,7 +159,7 @@ impl Environment {
             Meaning::Named(setting) => Some(NamedAssignment {
                 setting,
                 typed: typed.clone(),
-                origin: Origin::Variable(name.clone()),
+                origin: SettingOrigin::Variable(name.clone()),
             }),
             _ => None,
         })

@@ -5,7 +5,7 @@ use std::path::Path;
 use cairn_runtime::text::{self, Position};
 use toml::de::{DeTable, DeValue};
 
-use crate::load::{Assignment, Origin};
+use crate::load::{Assignment, SettingOrigin};
 use crate::named::{FAMILIES, Family, NamedAssignment};
 use crate::settings::{RawValue, SETTINGS, Setting};
 use crate::toml_file::{self, Entry, Mistake};
@@ -71,7 +71,7 @@ fn parse(path: &Path, text: &str) -> Result<(Vec<Assignment>, Vec<NamedAssignmen
                 .unwrap_or_default()
                 .replace('\n', " ");
             if let Some(value) = setting.read(&raw, &found).map_err(mistake)? {
-                let origin = Origin::File(path.to_owned(), position);
+                let origin = SettingOrigin::File(path.to_owned(), position);
                 assignments.push(Assignment {
                     setting,
                     value,
@@ -133,7 +133,7 @@ fn parse_named<'a>(
                     }
                     _ => return Err(mistake(format!("{name} must be a single value"))),
                 },
-                origin: Origin::File(path.to_owned(), position),
+                origin: SettingOrigin::File(path.to_owned(), position),
             });
         }
     }

@@ -8,7 +8,7 @@ use cairn_s3::dialect::Dialect;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use crate::{ConfigError, Switch, values};
+use crate::{ConfigError, Toggle, values};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -41,7 +41,7 @@ pub struct S3Section {
     pub domains: Vec<String>,
     /// Whether requests with AWS Signature Version 2 are accepted: `on`, `off`, or `auto`, which is the same
     /// as `on`, because boto3 and the AWS CLI presign with Version 2 in `us-east-1`.
-    pub signature_v2: Switch,
+    pub signature_v2: Toggle,
     /// Whether new buckets block public access, as on AWS. If so, a bucket policy or an ACL can grant access to
     /// everybody only after `DeletePublicAccessBlock`.
     pub block_public_access: bool,
@@ -49,10 +49,10 @@ pub struct S3Section {
     pub root_lists_all_buckets: bool,
     /// Whether a user's list of buckets includes all that the user may use, also without `s3:ListAllMyBuckets`:
     /// `on`, `off`, or `auto`, which is on in drop-in mode and after an import of identities.
-    pub list_usable_buckets: Switch,
+    pub list_usable_buckets: Toggle,
     /// Whether MinIO's admin API and its stream of events are served: `on`, `off`, or `auto`, which serves them in
     /// drop-in mode and after an import of identities.
-    pub minio_api: Switch,
+    pub minio_api: Toggle,
     /// PEM file with the certificate of the server, followed by its intermediate certificates. Together with
     /// `s3.tls_key_file`, it enables HTTPS instead of HTTP. Changed files are reloaded.
     pub tls_certificate_file: PathBuf,
@@ -118,11 +118,11 @@ impl Default for S3Section {
             domains: ["localhost", "s3.localhost", "s3.localhost.localstack.cloud"]
                 .map(str::to_owned)
                 .into(),
-            signature_v2: Switch::Auto,
+            signature_v2: Toggle::Auto,
             block_public_access: false,
             root_lists_all_buckets: false,
-            list_usable_buckets: Switch::Auto,
-            minio_api: Switch::Auto,
+            list_usable_buckets: Toggle::Auto,
+            minio_api: Toggle::Auto,
             tls_certificate_file: PathBuf::new(),
             tls_key_file: PathBuf::new(),
             max_connections: 10_000,

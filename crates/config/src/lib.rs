@@ -114,7 +114,7 @@ use iam::IamSection;
 pub use keys::{RootCredentials, RootKeys};
 use lifecycle::LifecycleSection;
 pub use load::ConfigError;
-use load::Origins;
+use load::SettingOrigins;
 use log::LogSection;
 pub use log::{LogFormatName, LogOutputName};
 pub use period::Period;
@@ -203,7 +203,7 @@ pub struct Config {
     #[serde(skip)]
     pub start_files: StartFiles,
     #[serde(skip)]
-    origins: Origins,
+    origins: SettingOrigins,
     /// Problems that were found before logging started, and that do not stop the start.
     #[serde(skip)]
     warnings: Vec<String>,
@@ -214,7 +214,7 @@ pub struct Config {
 /// Value of a setting that can be forced on or off, or be left to the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Switch {
+pub enum Toggle {
     /// The server decides.
     Auto,
     /// Always on.
@@ -223,7 +223,7 @@ pub enum Switch {
     Off,
 }
 
-impl Switch {
+impl Toggle {
     /// Returns whether the setting is on; `None` if the server decides.
     pub fn forced(self) -> Option<bool> {
         (self != Self::Auto).then_some(self == Self::On)

@@ -66,24 +66,24 @@ impl ConfigError {
 pub(super) struct Assignment {
     pub(super) setting: &'static Setting,
     pub(super) value: Value,
-    pub(super) origin: Origin,
+    pub(super) origin: SettingOrigin,
 }
 
-/// Place where a value was set.
+/// File or variable in which a value was set.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Origin {
+pub(super) enum SettingOrigin {
     File(PathBuf, Position),
     /// Name of an environment variable, or of a command-line option of another S3 server.
     Variable(String),
 }
 
 /// Origin of each setting that was set explicitly, keyed by `section.key`.
-pub(super) type Origins = BTreeMap<String, Origin>;
+pub(super) type SettingOrigins = BTreeMap<String, SettingOrigin>;
 
 /// Values of all settings while their sources are applied, from the lowest precedence to the highest.
 pub(super) struct Draft {
     sections: Table,
-    origins: Origins,
+    origins: SettingOrigins,
     /// Problems that do not stop the start.
     pub(super) warnings: Vec<String>,
 }
@@ -92,7 +92,7 @@ impl Draft {
     fn new(defaults: &Config) -> Self {
         Self {
             sections: Table::try_from(defaults).expect("the defaults are valid TOML values"),
-            origins: Origins::new(),
+            origins: SettingOrigins::new(),
             warnings: Vec::new(),
         }
     }
@@ -264,11 +264,11 @@ impl Config {
         };
         let reason = format!("{setting} {reason}");
         match self.origins.get(setting).cloned() {
-            Some(Origin::File(path, position)) => ConfigError::File {
+            Some(SettingOrigin::File(path, position)) => ConfigError::File {
                 path,
                 mistake: Mistake { position, reason },
             },
-            Some(Origin::Variable(name)) => ConfigError::named(&name, reason),
+            Some(SettingOrigin::Variable(name)) => ConfigError::named(&name, reason),
             None => error,
         }
     }

@@ -2,7 +2,7 @@
 
 use cairn_types::mode::Mode;
 
-use crate::{Config, ConfigError, Switch};
+use crate::{Config, ConfigError, Toggle};
 
 impl Config {
     /// Returns the mode that the command has chosen.
@@ -17,7 +17,7 @@ impl Config {
     pub fn set_mode(&mut self, mode: Mode) -> Result<(), ConfigError> {
         if mode.rejects_test_settings() {
             self.check_no_test_settings()?;
-            self.dev.test_controls = Switch::Off;
+            self.dev.test_controls = Toggle::Off;
         }
         if mode.lists_all_buckets_to_root_by_default() && !self.is_set("s3.root_lists_all_buckets")
         {
@@ -37,7 +37,7 @@ impl Config {
         for (setting, is_on) in [
             ("dev.in_memory", dev.in_memory),
             ("dev.faults_file", !dev.faults_file.as_os_str().is_empty()),
-            ("dev.test_controls", dev.test_controls == Switch::On),
+            ("dev.test_controls", dev.test_controls == Toggle::On),
             ("dev.auto_create_buckets", dev.auto_create_buckets),
         ] {
             if is_on {

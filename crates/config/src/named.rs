@@ -8,7 +8,7 @@ use crate::Config;
 use crate::alerts::WEBHOOKS;
 use crate::events::TARGETS;
 use crate::federation::OIDC;
-use crate::load::Origin;
+use crate::load::SettingOrigin;
 use crate::replication::REMOTES;
 use crate::tiers::TIERS;
 
@@ -46,7 +46,7 @@ pub(super) struct NamedSetting {
 pub(super) struct NamedAssignment {
     pub(super) setting: NamedSetting,
     pub(super) typed: String,
-    pub(super) origin: Origin,
+    pub(super) origin: SettingOrigin,
 }
 
 impl Family {

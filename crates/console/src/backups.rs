@@ -19,7 +19,7 @@ pub(crate) const ROUTES: &[Route] = routes![
 
 /// Bucket, folder or file in a point of the backup, as the pages address it.
 #[derive(Clone, Default)]
-struct Source {
+struct BackupPath {
     /// Number of the point; empty for the newest one.
     point: String,
     /// Empty for the list of buckets.
@@ -28,7 +28,7 @@ struct Source {
     path: String,
 }
 
-impl Source {
+impl BackupPath {
     fn of(context: &Context) -> Self {
         Self {
             point: context.query("point").to_owned(),
@@ -108,7 +108,7 @@ impl Source {
 pub(crate) fn offer(context: &Context, bucket: &str, path: &str) -> Option<Link> {
     let status = context.services().admin.monitor.latest()?;
     (context.is_operator() && status.full_backup.is_some())
-        .then(|| Source::default().at(bucket, path).choice_of_point())
+        .then(|| BackupPath::default().at(bucket, path).choice_of_point())
 }
 
 #[cfg(test)]
@@ -117,7 +117,9 @@ mod tests {
 
     #[test]
     fn links_and_commands_of_a_file_keep_its_name_exactly() {
-        let file = Source::default().in_point(7).at("docs", "a b/it's&.txt");
+        let file = BackupPath::default()
+            .in_point(7)
+            .at("docs", "a b/it's&.txt");
         assert_eq!(
             file.folder_page().to_string(),
             "browse-backup?point=7&bucket=docs&path=a%20b/"
@@ -131,7 +133,7 @@ mod tests {
             "cairn admin backup browse 'docs/a b/' --point 7"
         );
         assert_eq!(
-            Source::default().command("browse").to_string(),
+            BackupPath::default().command("browse").to_string(),
             "cairn admin backup browse"
         );
     }

@@ -121,7 +121,7 @@ impl Layout {
         let tabs = self.tabs(context).await;
         let theme = context.cookie(THEME_COOKIE);
         let theme = theme.filter(|theme| ["light", "dark"].contains(theme));
-        let mut response = response::html(&Frame {
+        let mut response = response::html(&LayoutPage {
             context,
             layout: &self,
             theme: theme.unwrap_or_default(),
@@ -212,7 +212,7 @@ struct Entry {
 
 #[derive(Template)]
 #[template(path = "layout.html")]
-struct Frame<'a> {
+struct LayoutPage<'a> {
     context: &'a Context,
     layout: &'a Layout,
     /// Empty to follow the system.

@@ -32,7 +32,7 @@ pub struct Services {
     pub federation: Federation,
     /// Records and counters of buckets. Reading them authorizes nothing.
     pub buckets: Buckets,
-    /// Stores the marks of ended sessions.
+    /// Stores the revocations of ended sessions.
     pub meta: MetaClient,
     /// Must be the gateway's clock, which checks the times of signatures.
     pub clock: SharedClock,

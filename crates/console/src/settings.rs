@@ -18,7 +18,7 @@ use cairn_policy::Resource;
 use cairn_types::name::BucketName;
 use futures::future::join_all;
 
-use crate::access::website::{self, Switch};
+use crate::access::website::{self, WebsiteToggle};
 use crate::layout::{BucketTab, Layout};
 use crate::{Context, Link, PageError, Response, Route, routes, text};
 use change::{Review, Submission};
@@ -54,7 +54,7 @@ struct SectionPage<'a> {
     bucket: &'a BucketName,
     menu: Vec<&'static Section>,
     section: &'static Section,
-    switch: Option<Switch<'a>>,
+    switch: Option<WebsiteToggle<'a>>,
     /// Whether the editor is folded away, because the switch is the usual way to begin.
     is_folded: bool,
     editor: Editor<'a>,
@@ -129,7 +129,7 @@ async fn section_page(context: &Context, review: Option<Review>) -> Result<Respo
     let section = selected(context)?;
     let stored = section.store.read(context, &bucket).await?;
     let switch = if section.name == sections::website::SECTION.name && review.is_none() {
-        Some(Switch::new(context, &stored).await?)
+        Some(WebsiteToggle::new(context, &stored).await?)
     } else {
         None
     };

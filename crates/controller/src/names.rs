@@ -12,7 +12,7 @@ const READABLE_LEN_MAX: usize = 43;
 /// Identity of one controller.
 pub(crate) struct Names {
     controller: String,
-    /// Mark on all that the controller creates. It includes the cluster, so that a namesake in another cluster
+    /// Name on all that the controller creates. It includes the cluster, so that a namesake in another cluster
     /// neither sees nor changes any of it.
     pub(crate) manager: String,
 }

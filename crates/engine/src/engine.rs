@@ -13,7 +13,7 @@ use cairn_types::id::GroupId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::SettingsGuard;
 use cairn_types::namespace::data::{DeleteTarget, Deleted};
-use cairn_types::namespace::feed::Origin;
+use cairn_types::namespace::feed::ChangeOrigin;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::storage_class::StorageClass;
 
@@ -218,7 +218,7 @@ impl Engine {
 
     /// Returns this engine with an origin for its mutations: see `Buckets::with_origin`.
     #[must_use]
-    pub fn with_origin(&self, origin: Arc<Origin>) -> Self {
+    pub fn with_origin(&self, origin: Arc<ChangeOrigin>) -> Self {
         Self {
             shared: Arc::clone(&self.shared),
             objects: self.objects.with_origin(Arc::clone(&origin)),

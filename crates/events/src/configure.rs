@@ -11,7 +11,7 @@ use cairn_s3::error::S3Error;
 use cairn_s3::notification::{EventFormat, Rule};
 use cairn_s3::xml::notification::write_notification;
 use cairn_targets::{Message, Target};
-use cairn_types::namespace::feed::{ConsumerKind, Origin, Subscription};
+use cairn_types::namespace::feed::{ChangeOrigin, ConsumerKind, Subscription};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::time::Timestamp;
 use futures::future::{BoxFuture, join_all};
@@ -51,7 +51,7 @@ pub struct NewRules<'a> {
     /// Condition keys of the request.
     pub context: &'a Context,
     /// Ids of the request.
-    pub origin: &'a Origin,
+    pub origin: &'a ChangeOrigin,
     /// Whether the request has `x-amz-skip-destination-validation`.
     pub skips_validation: bool,
 }
@@ -193,7 +193,9 @@ impl Notifier {
 /// # Errors
 /// The reason why the target has not acknowledged the event.
 pub fn send_test_event(target: &Target, now: Timestamp) -> BoxFuture<'_, Result<(), String>> {
-    Box::pin(async move { send_test(target, &test_message("", &Origin::default(), now)).await })
+    Box::pin(
+        async move { send_test(target, &test_message("", &ChangeOrigin::default(), now)).await },
+    )
 }
 
 async fn send_test(target: &Target, message: &Message) -> Result<(), String> {

@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use cairn_s3::date::format_iso8601;
 use cairn_s3::notification::{EventFormat, Rule};
 use cairn_targets::Message;
-use cairn_types::namespace::feed::{Change, ChangeKind, Origin};
+use cairn_types::namespace::feed::{Change, ChangeKind, ChangeOrigin};
 use cairn_types::object::ObjectHeaders;
 use cairn_types::time::Timestamp;
 use serde_json::{Value, json};
@@ -122,7 +122,7 @@ impl<'a> RecordWriter<'a> {
 }
 
 /// Returns the message that a receiver gets when a bucket starts to use it.
-pub(crate) fn test_message(bucket: &str, origin: &Origin, now: Timestamp) -> Message {
+pub(crate) fn test_message(bucket: &str, origin: &ChangeOrigin, now: Timestamp) -> Message {
     let body = json!({
         "Service": "Amazon S3",
         "Event": "s3:TestEvent",

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_types::id::GroupId;
-use cairn_types::namespace::feed::{Batch, Consumer, Entry, Failure, Period, Position, Progress};
+use cairn_types::namespace::feed::{
+    Batch, Consumer, ConsumerPeriod, Entry, Failure, Position, Progress,
+};
 use cairn_types::time::Timestamp;
 use futures::future::BoxFuture;
 
@@ -26,7 +28,7 @@ pub struct Work {
     /// The consumer. Its cursor is already past the missed entries.
     pub consumer: Consumer,
     /// Its rules, oldest first.
-    pub periods: Vec<Period>,
+    pub periods: Vec<ConsumerPeriod>,
     /// Entries after the cursor; empty if the consumer is only busy.
     pub entries: Vec<Entry>,
     /// Number of entries that were removed since the last step without being handled. They are reported only
@@ -121,7 +123,7 @@ mod tests {
             is_draining: false,
         };
         let periods =
-            [(3, Some("old")), (5, None), (7, Some("new"))].map(|(after, rules)| Period {
+            [(3, Some("old")), (5, None), (7, Some("new"))].map(|(after, rules)| ConsumerPeriod {
                 after,
                 rules: rules.map(Bytes::from),
             });

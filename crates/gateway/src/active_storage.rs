@@ -32,7 +32,7 @@ use tracing::field::display;
 
 use crate::Gateway;
 use crate::api_error::{ApiError, catch_panic};
-use crate::origin::Origin;
+use crate::origin::RequestOrigin;
 use crate::pipeline::{add_common_headers, request_span};
 use crate::proxies::ConnectionSource;
 use crate::request_body::RequestBody;
@@ -110,7 +110,7 @@ impl Gateway {
         parts: &Parts,
         body: RequestBody,
         source: &ConnectionSource,
-        origin: Origin,
+        origin: RequestOrigin,
     ) -> Result<Response<ResponseBody>, ActiveStorageError> {
         route::check_head(parts)?;
         let received = self.receive_authenticated(parts, body, origin);

@@ -6,7 +6,7 @@ use cairn_request_log::RequestRecord;
 use http::{HeaderMap, header};
 
 use crate::TrustedProxies;
-use crate::origin::{Encryption, Origin};
+use crate::origin::{Encryption, RequestOrigin};
 
 /// Maximum length of a host name.
 const NAME_LEN_MAX: usize = 253;
@@ -14,7 +14,7 @@ const NAME_LEN_MAX: usize = 253;
 /// Sender of a request to the console, as policies and logs see it.
 #[derive(Debug, Clone)]
 pub struct Browser {
-    pub(crate) origin: Origin,
+    pub(crate) origin: RequestOrigin,
     /// Headers that the calls for this browser take over.
     pub(crate) headers: HeaderMap,
     host: Option<String>,

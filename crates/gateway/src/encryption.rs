@@ -17,7 +17,7 @@ use http::HeaderMap;
 use crate::Gateway;
 use crate::api_error::ApiError;
 use crate::authorize::BucketAccess;
-use crate::origin::{self, Origin};
+use crate::origin::{self, RequestOrigin};
 
 pub(crate) use chosen::ChosenEncryption;
 use key_access::{DECRYPT, authorize_key, key_arn};
@@ -27,7 +27,7 @@ impl Gateway {
     pub(crate) fn check_key_transport(
         &self,
         headers: &HeaderMap,
-        origin: Origin,
+        origin: RequestOrigin,
     ) -> Result<(), S3Error> {
         let is_accepted = origin.encryption != origin::Encryption::Plain
             || origin.client.is_some_and(|client| client.is_loopback())
@@ -228,7 +228,7 @@ mod tests {
             gateway.config.compatibility = Compatibility::new(Mode::Cluster, dialect);
             let mut headers = HeaderMap::new();
             headers.insert(name, HeaderValue::from_static("value"));
-            let origin = Origin::direct((address, 1).into(), transport);
+            let origin = RequestOrigin::direct((address, 1).into(), transport);
             let checked = gateway.check_key_transport(&headers, origin);
             assert_eq!(
                 checked.is_ok(),

@@ -26,7 +26,7 @@ use http_body::Body;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 
 use crate::body_drain::DrainedBody;
-use crate::origin::{Encryption, Origin};
+use crate::origin::{Encryption, RequestOrigin};
 use crate::proxies::ConnectionSource;
 use crate::request_body::UnreadFlag;
 use crate::{Browser, Gateway, ResponseBody};
@@ -90,15 +90,15 @@ impl Caller {
 
     /// Returns the origin for policies and logs. Requests without a browser cross no network, which satisfies a policy
     /// that requires a secure transport.
-    fn origin(&self) -> Origin {
+    fn origin(&self) -> RequestOrigin {
         let address = |ip: Ipv4Addr| SocketAddr::from((ip, 0));
         match self {
             Self::Root => {
-                Origin::direct(address(Ipv4Addr::LOCALHOST), Encryption::Tls(Some("1.3")))
+                RequestOrigin::direct(address(Ipv4Addr::LOCALHOST), Encryption::Tls(Some("1.3")))
             }
             Self::Browser(browser, _) => browser.origin,
             Self::Replication(_) => {
-                Origin::direct(address(Ipv4Addr::UNSPECIFIED), Encryption::Tls(None))
+                RequestOrigin::direct(address(Ipv4Addr::UNSPECIFIED), Encryption::Tls(None))
             }
         }
     }

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 /// Source of a connection or a request. As a request extension, it describes that request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Origin {
+pub(crate) struct RequestOrigin {
     /// Other end of the gateway's TCP connection: the client or a proxy.
     pub(crate) peer: SocketAddr,
     /// Address of the client, never IPv4-mapped. `None` if a trusted proxy has forwarded the request without
@@ -22,7 +22,7 @@ pub(crate) enum Encryption {
     Tls(Option<&'static str>),
 }
 
-impl Origin {
+impl RequestOrigin {
     /// Describes a client that is connected without a proxy.
     pub(crate) const fn direct(peer: SocketAddr, encryption: Encryption) -> Self {
         Self {

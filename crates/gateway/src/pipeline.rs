@@ -49,7 +49,7 @@ use crate::listen::ListenerKind;
 use crate::minio;
 use crate::non_s3_paths::{NonS3Endpoint, is_health_path};
 use crate::ops::{self, OperationContext, SettingMode, post_object};
-use crate::origin::Origin;
+use crate::origin::RequestOrigin;
 use crate::proxies::ConnectionSource;
 use crate::query_api::{QueryFailure, is_query_request, presumed_service};
 use crate::request_body::RequestBody;
@@ -187,7 +187,7 @@ impl Gateway {
         parts: &mut Parts,
         body: RequestBody,
         request_id: HttpRequestId,
-        origin: Origin,
+        origin: RequestOrigin,
         record: &mut RequestRecord,
     ) -> Result<Response<ResponseBody>, ApiError> {
         if let Some(response) = self.service_preflight(parts) {
@@ -266,7 +266,7 @@ impl Gateway {
         &self,
         parts: &Parts,
         route: &Route,
-        origin: Origin,
+        origin: RequestOrigin,
         authorized: &AuthorizedRequest,
     ) -> Result<(), ApiError> {
         note::decided();
@@ -282,7 +282,7 @@ impl Gateway {
     }
 
     /// Returns the inputs of policy conditions that are not in the request's head.
-    pub(crate) fn environment(&self, origin: Origin) -> RequestEnvironment<'_> {
+    pub(crate) fn environment(&self, origin: RequestOrigin) -> RequestEnvironment<'_> {
         RequestEnvironment {
             client: origin.client,
             encryption: origin.encryption,
@@ -366,7 +366,7 @@ fn normalize(
 }
 
 /// Creates the span of a request. Its field `operation` is recorded once the request is routed.
-pub(crate) fn request_span(request_id: HttpRequestId, origin: Origin) -> Span {
+pub(crate) fn request_span(request_id: HttpRequestId, origin: RequestOrigin) -> Span {
     let peer = origin.peer;
     let client = origin.forwarded_client().map(display);
     tracing::info_span!("request", %request_id, operation = Empty, %peer, client)

@@ -16,7 +16,7 @@ use tokio::io::AsyncRead;
 
 use crate::listen::ListenerKind;
 use crate::lookahead::Lookahead;
-use crate::origin::{Encryption, Origin};
+use crate::origin::{Encryption, RequestOrigin};
 pub(crate) use header::{HeaderError, ProxyHeader};
 
 /// Proxies that may report the address and the encryption of their clients. By default, there are none.
@@ -67,7 +67,7 @@ impl TrustedProxies {
         header: Option<ProxyHeader>,
         encryption: Encryption,
     ) -> ConnectionSource {
-        let mut origin = Origin::direct(peer, encryption);
+        let mut origin = RequestOrigin::direct(peer, encryption);
         if let Some(ProxyHeader::Relayed { client, encryption }) = header {
             origin.client = client;
             // Without a report, the proxy passes the client's bytes through, including any TLS.
@@ -100,7 +100,7 @@ impl TrustedProxies {
 /// Sender of the requests on a connection: a client, or a trusted proxy with a client per request.
 #[derive(Debug, Clone)]
 pub(crate) struct ConnectionSource {
-    origin: Origin,
+    origin: RequestOrigin,
     /// All trusted proxies if the sender is one of them, otherwise `None`.
     proxies: Option<TrustedProxies>,
     listener: ListenerKind,
@@ -110,7 +110,7 @@ pub(crate) struct ConnectionSource {
 
 impl ConnectionSource {
     /// Describes a connection whose requests all have one origin, whatever their headers are.
-    pub(crate) fn of_client(origin: Origin) -> Self {
+    pub(crate) fn of_client(origin: RequestOrigin) -> Self {
         Self {
             origin,
             proxies: None,
@@ -152,7 +152,7 @@ impl ConnectionSource {
     }
 
     /// Returns the origin of a request on this connection.
-    pub(crate) fn origin_of(&self, headers: &HeaderMap) -> Origin {
+    pub(crate) fn origin_of(&self, headers: &HeaderMap) -> RequestOrigin {
         match &self.proxies {
             Some(proxies) => forwarded::origin(self.origin, headers, proxies),
             None => self.origin,

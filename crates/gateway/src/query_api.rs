@@ -27,7 +27,7 @@ use tracing::{Instrument, Span};
 
 use crate::api_error::{ApiError, catch_panic};
 use crate::authorize::context::environment_conditions;
-use crate::origin::Origin;
+use crate::origin::RequestOrigin;
 use crate::pipeline::{UNKNOWN_OPERATION, add_common_headers, request_span};
 use crate::request_body::RequestBody;
 use crate::request_id::HttpRequestId;
@@ -85,7 +85,7 @@ impl Gateway {
         &self,
         parts: Parts,
         body: RequestBody,
-        origin: Origin,
+        origin: RequestOrigin,
     ) -> Response<ResponseBody> {
         let received_at = self.clock.monotonic();
         let request_id = HttpRequestId::new();
@@ -120,7 +120,7 @@ impl Gateway {
         &self,
         parts: &Parts,
         body: RequestBody,
-        (request_id, origin): (HttpRequestId, Origin),
+        (request_id, origin): (HttpRequestId, RequestOrigin),
         selected: &mut Option<ApiAction>,
     ) -> Result<Response<ResponseBody>, QueryFailure> {
         if parts.method == Method::OPTIONS {

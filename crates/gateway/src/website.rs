@@ -24,7 +24,7 @@ use crate::api_error::{ApiError, UnavailableReason, catch_panic};
 use crate::authorize::RequestCaller;
 use crate::listen::ListenerKind;
 use crate::ops::{OperationContext, OperationResult};
-use crate::origin::{Encryption, Origin};
+use crate::origin::{Encryption, RequestOrigin};
 use crate::pipeline::{HOST_ID, add_common_headers, log_error, request_span};
 use crate::proxies::ConnectionSource;
 use crate::request_id::HttpRequestId;
@@ -88,7 +88,7 @@ impl Gateway {
         &self,
         sent: &Parts,
         request_id: HttpRequestId,
-        origin: Origin,
+        origin: RequestOrigin,
     ) -> OperationResult {
         let host = host(sent).unwrap_or_default();
         let bucket = self.config.websites.bucket(host)?;

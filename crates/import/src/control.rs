@@ -16,7 +16,7 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use http::Method;
 
-pub use crate::secret::Source;
+pub use crate::secret::SourceEndpoint;
 use crate::settings::{self, Applied, Stage};
 use crate::{
     ImportError, Importer, Job, Phase, Server, StoredSource, Survey, Throttle, plan, secret,
@@ -222,7 +222,7 @@ impl Control {
     /// Connects to a source, and returns the named buckets, or all that it has.
     async fn open(
         &self,
-        source: &Source,
+        source: &SourceEndpoint,
         given: &[String],
     ) -> Result<(Server, BTreeSet<String>), ImportError> {
         let server = source.connect().await?;

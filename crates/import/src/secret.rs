@@ -16,7 +16,7 @@ const FIELD_LEN_MAX: usize = 1024;
 /// Address and keys of a source in a request. Has no `Debug`, because the secret is in plain text.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Source {
+pub struct SourceEndpoint {
     /// Scheme, host and port.
     pub url: String,
     /// Region in signatures.
@@ -36,7 +36,7 @@ pub struct Source {
     pub skips: Skips,
 }
 
-impl Source {
+impl SourceEndpoint {
     /// Maximum length of `certificates` in bytes. They are stored with each bucket.
     pub const CERTIFICATES_LEN_MAX: usize = 64 * 1024;
 
@@ -136,7 +136,7 @@ pub(crate) async fn connect(keys: &Keys, source: &StoredSource) -> Result<Server
         "" => String::new(),
         sealed => open(keys, source, sealed).await?,
     };
-    let opened = Source {
+    let opened = SourceEndpoint {
         url: source.url.clone(),
         region: source.region.clone(),
         access_key: source.access_key.clone(),
@@ -177,7 +177,7 @@ mod tests {
     #[test]
     fn url_has_only_scheme_host_and_port() {
         let is_valid = |url: &str| {
-            let source = Source {
+            let source = SourceEndpoint {
                 url: url.to_owned(),
                 region: "us-east-1".to_owned(),
                 access_key: "key".to_owned(),

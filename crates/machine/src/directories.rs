@@ -69,7 +69,7 @@ pub(crate) struct Directories {
     /// New, empty directories of the start that are not used, because known ones are missing.
     left_alone: Vec<Directory>,
     copies: Copies,
-    turns: presence::Turns,
+    locks: presence::AccessLocks,
 }
 
 /// Returns the number of replicas for a number of directories. Half of the replicas may be lost, which is at least
@@ -321,8 +321,8 @@ impl Directories {
             );
         }
         self.cluster = Some(cluster);
-        let twin = self.replicas.iter().find(|(known, _)| *known == node);
-        if let Some((_, first)) = twin {
+        let duplicate = self.replicas.iter().find(|(known, _)| *known == node);
+        if let Some((_, first)) = duplicate {
             let first = first.display();
             let second = dir.display();
             bail!("{second} is a copy of {first}: leave one of them out");

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Result, ensure};
-use cairn_backup::points::Origin;
+use cairn_backup::points::SourceStore;
 use cairn_backup::schedule::{LocalMetadata, ScheduleParts, ScheduleSettings};
 use cairn_backup::service::BackupService;
 use cairn_config::Config;
@@ -45,7 +45,7 @@ impl BackupParts<'_> {
             is_named_by_url: !section.url.is_empty(),
         };
         let parts = ScheduleParts {
-            origin: Origin {
+            origin: SourceStore {
                 engine: self.engine,
                 meta: clients.meta.clone(),
                 topology: clients.topology.clone(),

@@ -14,7 +14,7 @@ use std::time::Duration;
 use cairn_admin::listener::AdminListener;
 use cairn_admin::{Admin, Outbound, WebsiteUrl};
 use cairn_backup::histories::QuietWrites;
-use cairn_config::{BaseUrl, Config, S3Section, Switch};
+use cairn_config::{BaseUrl, Config, S3Section, Toggle};
 use cairn_console::Pages;
 use cairn_engine::Engine;
 use cairn_events::Notifier;
@@ -246,7 +246,7 @@ fn gateway_config(
         root_lists_all_buckets: config.s3.root_lists_all_buckets,
         lists_usable_buckets: config.s3.list_usable_buckets.forced(),
         signatures: Signatures {
-            accepts_version_two: config.s3.signature_v2 != Switch::Off,
+            accepts_version_two: config.s3.signature_v2 != Toggle::Off,
             expires_code: Dialect::from(config.s3.dialect).presigned_expiry_out_of_range(),
         },
         idle_timeout: Duration::from_millis(config.s3.idle_timeout_ms),

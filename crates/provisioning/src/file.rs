@@ -52,14 +52,14 @@ pub struct Plan {
     /// Entries in the order in which they must be applied.
     pub declarations: Vec<Declaration>,
     /// Place in a file of each entry of `declarations`; `None` for a default bucket.
-    origins: Vec<Option<Origin>>,
+    origins: Vec<Option<EntryOrigin>>,
     /// Warnings about values that are accepted as written, but are probably mistakes.
     pub warnings: Vec<String>,
 }
 
-/// Place of an entry in its file.
+/// Position of an entry in its file.
 #[derive(Debug)]
-struct Origin {
+struct EntryOrigin {
     path: Arc<Path>,
     start: Position,
     keys: Vec<(&'static str, Position)>,
@@ -68,7 +68,7 @@ struct Origin {
 /// Collects the entries of several files.
 #[derive(Default)]
 struct PlanBuilder {
-    entries: Vec<(Declaration, Option<Origin>)>,
+    entries: Vec<(Declaration, Option<EntryOrigin>)>,
     /// File that contains each value that must be unique, by the kind of the value and the value.
     unique: HashMap<(&'static str, String), Arc<Path>>,
     warnings: Vec<String>,
@@ -200,7 +200,7 @@ impl PlanBuilder {
             }));
         }
         let keys = fields.iter().map(|field| (field.key, field.position));
-        let origin = Origin {
+        let origin = EntryOrigin {
             path: Arc::clone(path),
             start: node.position,
             keys: keys.collect(),

@@ -1,12 +1,12 @@
 //! Owners, buckets, users and roles that a program holds, such as the controller of Kubernetes.
 //!
 //! Unlike a file, such a *manager* removes what it no longer declares, and has no secrets of its own. So all that it
-//! creates has its mark, it can list exactly that, and it can change nothing else. Cairn generates the secrets.
+//! creates bears its name, it can list exactly that, and it can change nothing else. Cairn generates the secrets.
 
 mod inventory;
-mod mark;
 mod model;
 mod owner;
+mod ownership;
 mod principal;
 mod trust;
 
@@ -15,11 +15,11 @@ use cairn_admin_api::ChangeError;
 use futures::future::BoxFuture;
 
 pub(crate) use inventory::inventory;
-use mark::Manager;
 pub use model::{
     Applied, BucketGrant, Change, ChangeRequest, HeldBucket, HeldKey, HeldPrincipal, Inventory,
     InventoryRequest, Login, Outcome, Owner, PrincipalSpec, SecretText, TokenTrust,
 };
+use ownership::Manager;
 
 /// Applies one change of a manager. Writes nothing if the cluster already matches it.
 pub(crate) fn change<'a>(

@@ -13,7 +13,7 @@ use cairn_s3_client::{
 use cairn_types::id::VersionId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::ListedVersion;
-use cairn_types::namespace::feed::{Consumer, Period};
+use cairn_types::namespace::feed::{Consumer, ConsumerPeriod};
 use cairn_types::object::ObjectVersion;
 use cairn_types::replication::CopyState;
 use http::{HeaderMap, Method};
@@ -95,7 +95,7 @@ impl Link {
     pub(crate) async fn open(
         services: &Arc<Dependencies>,
         consumer: &Consumer,
-        periods: &[Period],
+        periods: &[ConsumerPeriod],
     ) -> Result<Self, CopyError> {
         let buckets = services.engine.buckets();
         let bucket = buckets.lookup(&consumer.bucket_name).await?;

@@ -9,7 +9,7 @@ use cairn_s3::replication::{Configuration, Rule};
 use cairn_s3::xml::replication::{parse_replication, write_replication};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::feed::{Change, ChangeKind, Entry, Payload, Period};
+use cairn_types::namespace::feed::{Change, ChangeKind, ConsumerPeriod, Entry, Payload};
 use cairn_types::object::ObjectVersion;
 use serde::{Deserialize, Serialize};
 
@@ -66,7 +66,7 @@ pub(crate) fn by_destination(
 
 impl RuleSet {
     /// Returns the newest rules of a consumer.
-    pub(crate) fn of(periods: &[Period]) -> Result<Self, CopyError> {
+    pub(crate) fn of(periods: &[ConsumerPeriod]) -> Result<Self, CopyError> {
         let stored = periods.last().and_then(|period| period.rules.as_deref());
         let parsed = parse_replication(stored.unwrap_or_default());
         parsed

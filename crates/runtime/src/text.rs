@@ -58,7 +58,7 @@ impl DecodeError {
 
 /// Decodes UTF-8 or UTF-16, and removes the byte-order mark. Line ends stay as they are.
 ///
-/// UTF-16 without a mark is recognized if its first character is ASCII.
+/// UTF-16 without a byte order mark is recognized if its first character is ASCII.
 ///
 /// # Errors
 /// When the bytes have another encoding.

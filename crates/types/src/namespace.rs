@@ -84,7 +84,7 @@ pub struct MutationRequest {
     /// Epoch of the bucket settings that the request depends on, if any. Always `None` for the root group.
     pub guard: Option<SettingsGuard>,
     /// S3 request behind the mutation, for the change feed; `None` while the bucket has no feed.
-    pub origin: Option<Box<feed::Origin>>,
+    pub origin: Option<Box<feed::ChangeOrigin>>,
     /// Change to apply.
     pub mutation: Mutation,
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_census::Census;
-use cairn_census::placement::{DiskUsage, NoPlace, PlannedMove, Replacer, Usage};
+use cairn_census::placement::{DiskUsage, NoReplacement, PlannedMove, Replacer, Usage};
 use cairn_client::shards::DiskSummary;
 use cairn_client::topology::Layout;
 use cairn_types::cluster::{DiskHealth, PlacementGroup};
@@ -150,7 +150,7 @@ impl<'a> Situation<'a> {
         if self.disks.has_any(DiskHealth::Full) {
             ids.extend(maintenance.moves.iter().map(|open| open.group));
         }
-        ids.extend(layout.groups_with_foreign_members());
+        ids.extend(layout.groups_with_wrong_class());
         let mut ranked: Vec<_> = (ids.into_iter().filter_map(|id| layout.placement_group(id)))
             .filter(|group| !self.leaving_members(group).is_empty())
             .map(|group| (self.readable_shards(group), group.id))
@@ -174,7 +174,10 @@ impl<'a> Situation<'a> {
         self,
         groups: &[&'a PlacementGroup],
         census: Option<&Census>,
-    ) -> (Vec<MaintenanceMutation>, Vec<(&'a PlacementGroup, NoPlace)>) {
+    ) -> (
+        Vec<MaintenanceMutation>,
+        Vec<(&'a PlacementGroup, NoReplacement)>,
+    ) {
         let mut openings = Vec::new();
         let mut blocked = Vec::new();
         if groups.is_empty() {
@@ -190,7 +193,7 @@ impl<'a> Situation<'a> {
             )
         };
         for group in groups {
-            let mut chosen = Err(NoPlace::Unknown);
+            let mut chosen = Err(NoReplacement::Unknown);
             for shard in self.leaving_members(group) {
                 chosen = chosen
                     .or_else(|_| replacer.choose(group.id, shard, &is_prompt))
@@ -198,7 +201,7 @@ impl<'a> Situation<'a> {
             }
             match chosen {
                 Ok(planned) => openings.extend(self.opening(&planned)),
-                Err(NoPlace::Unknown) => {}
+                Err(NoReplacement::Unknown) => {}
                 Err(no_place) => blocked.push((*group, no_place)),
             }
             if openings.len() == MAX_BATCH_LEN {
@@ -247,7 +250,7 @@ impl<'a> Situation<'a> {
             let has_filled_up = is_moving && health == Some(DiskHealth::Full);
             let takes_writes = health.is_some_and(|health| health != DiskHealth::ReadOnly);
             let has_turn = !takes_writes || is_moving || moves.is_empty();
-            let is_unfit = has_filled_up || self.layout.is_foreign(group, member);
+            let is_unfit = has_filled_up || self.layout.has_wrong_class(group, member);
             if has_turn && (is_unfit || self.must_leave(member)) {
                 leaving.push((health.is_some(), shard));
             }

@@ -177,7 +177,7 @@ async fn resolve_without_move(term: &Term<'_>, group: &PlacementGroup) -> Result
     Ok(layout.is_outgrown(group) && term.situation(&layout).is_readable(group))
 }
 
-/// Updates the marks of filled groups. `marked_at` is the topology epoch and the end of the census for which that
+/// Updates the flags of filled groups. `marked_at` is the topology epoch and the end of the census for which that
 /// was last done.
 async fn mark_filled_groups(
     term: &Term<'_>,
@@ -192,11 +192,11 @@ async fn mark_filled_groups(
         return Ok(());
     }
     let sizes = census.member_bytes();
-    let marks = filling::marks(&layout, &|id| sizes.get(&id.get()).copied().unwrap_or(0));
-    if !marks.is_empty() && term.meta.apply_version().await? >= LARGE_TOPOLOGY_VERSION {
-        term.change_all(&marks, &|_| {}).await?;
+    let changes = filling::flag_changes(&layout, &|id| sizes.get(&id.get()).copied().unwrap_or(0));
+    if !changes.is_empty() && term.meta.apply_version().await? >= LARGE_TOPOLOGY_VERSION {
+        term.change_all(&changes, &|_| {}).await?;
         tracing::info!(
-            count = marks.len(),
+            count = changes.len(),
             "changed the marks of filled placement groups"
         );
     }

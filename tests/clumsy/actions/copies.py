@@ -73,23 +73,23 @@ def run_a_clone(owner: Owner) -> None:
 
 
 @action(2, ["backup"], when=lambda owner: owner.backup and not owner.mistakes)
-def run_a_twin(owner: Owner) -> None:
+def run_an_identical_clone(owner: Owner) -> None:
     """Only the mark at the backup's place shows this clone. Whichever of the two has started earlier notices."""
     with owner.stopped(0.5):
-        twin = owner.twin("twin")
-    with owner.discarding(twin):
-        twin.configuration.places = owner.machine.configuration.places
+        clone = owner.identical_clone("identical")
+    with owner.discarding(clone):
+        clone.configuration.places = owner.machine.configuration.places
         owner.provoked |= {"other-copy", "quiet"}
-        if refusal := twin.start_or_get_refusal():
+        if refusal := clone.start_or_get_refusal():
             raise Violation("restart", f"a snapshot of the machine does not start: {refusal}")
-        for machine in (twin, owner.machine):
+        for machine in (clone, owner.machine):
             owner.expect(
                 lambda _, machine=machine: machine.status().reports({"other-copy"}),
                 "copy",
                 f"{machine.name} does not report the other copy",
             )
         owner.write()
-        play_with(owner, twin)
+        play_with(owner, clone)
 
 
 @action(4, ["disks", "backup"], when=has_backup_place)

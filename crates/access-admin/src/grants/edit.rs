@@ -40,14 +40,14 @@ struct Gift<'a> {
 pub struct StoredChange {
     /// User or role that has the grant.
     pub who: Person,
-    /// Whether the person had no grant for the place, or another one.
+    /// Whether the person had no grant for the location, or another one.
     pub is_changed: bool,
     replaced: Vec<Entry>,
     key: Option<KeyPair>,
 }
 
 impl Grants {
-    /// Gives a grant, which replaces the person's grant for the same place. `who` is the name of a user in the
+    /// Gives a grant, which replaces the person's grant for the same location. `who` is the name of a user in the
     /// caller's account, or the ARN of a user or role. On success, the grant holds on every gateway.
     ///
     /// # Errors
@@ -56,21 +56,21 @@ impl Grants {
         &'a self,
         caller: &'a dyn Caller,
         who: &'a str,
-        place: &'a BucketFolder,
+        location: &'a BucketFolder,
         level: Level,
         creation: Creation,
     ) -> BoxFuture<'a, Result<Granted, GrantError>> {
         Box::pin(async move {
-            let change = self.store(caller, who, place, level, creation).await?;
+            let change = self.store(caller, who, location, level, creation).await?;
             self.identities.barrier().await;
             let access = self
-                .access_after_change(caller, &change.who, Some(place))
+                .access_after_change(caller, &change.who, Some(location))
                 .await;
             let listed = access
                 .grants
                 .iter()
-                .find(|grant| grant.folder == place.folder && grant.level == level);
-            let given = Entry::by_name(place.bucket.as_str(), &place.folder, level);
+                .find(|grant| grant.folder == location.folder && grant.level == level);
+            let given = Entry::by_name(location.bucket.as_str(), &location.folder, level);
             Ok(Granted {
                 grant: listed.cloned().unwrap_or_else(|| given.row(&change.who)),
                 previous: change.replaced.iter().map(|entry| entry.level).max(),
@@ -96,15 +96,17 @@ impl Grants {
     ) -> BoxFuture<'a, Result<Revoked, GrantError>> {
         Box::pin(async move {
             let (who, removed) = self.remove(caller, who, scope).await?;
-            if let Some(place) = scope.place().filter(|_| removed.is_empty())
-                && self.find_bucket(&place.bucket).await?.is_none()
+            if let Some(location) = scope.location().filter(|_| removed.is_empty())
+                && self.find_bucket(&location.bucket).await?.is_none()
             {
-                return Err(GrantError::no_bucket(&place.bucket));
+                return Err(GrantError::no_bucket(&location.bucket));
             }
             Ok(Revoked {
                 provisioned: self.provisioned_among(&removed),
                 removed,
-                remaining: self.access_after_change(caller, &who, scope.place()).await,
+                remaining: self
+                    .access_after_change(caller, &who, scope.location())
+                    .await,
                 held: self.held_levels(caller, &who),
                 who,
             })
@@ -119,13 +121,13 @@ impl Grants {
         &'a self,
         caller: &'a dyn Caller,
         who: &'a str,
-        place: &'a BucketFolder,
+        location: &'a BucketFolder,
         level: Level,
         creation: Creation,
     ) -> BoxFuture<'a, Result<StoredChange, GrantError>> {
         Box::pin(async move {
-            let bucket = self.find_bucket(&place.bucket).await?;
-            let bucket = bucket.ok_or_else(|| GrantError::no_bucket(&place.bucket))?;
+            let bucket = self.find_bucket(&location.bucket).await?;
+            let bucket = bucket.ok_or_else(|| GrantError::no_bucket(&location.bucket))?;
             let has_format = match self.buckets.require_format(StoredGrant::FORMAT).await {
                 Err(MutateError::Refused(Refusal::UpgradeIncomplete)) => false,
                 checked => checked.map(|()| true)?,
@@ -138,10 +140,10 @@ impl Grants {
                 entry: Entry {
                     bucket_id: has_format.then_some(bucket.bucket),
                     owner: owner.filter(|_| has_format && is_command_line),
-                    ..Entry::by_name(place.bucket.as_str(), &place.folder, level)
+                    ..Entry::by_name(location.bucket.as_str(), &location.folder, level)
                 },
                 bucket,
-                scope: Scope::Exactly(place.clone()),
+                scope: Scope::Exactly(location.clone()),
             };
             let is_missing = Holder::find(&directory, account_of(caller), who).is_none();
             if creation == Creation::Always || (creation == Creation::IfMissing && is_missing) {
@@ -184,8 +186,8 @@ impl Grants {
             let holder = Holder::find(&directory, account_of(caller), who);
             let holder = holder.ok_or_else(|| GrantError::no_person(who))?;
             let may_remove_held = holder.admits(caller, &directory, PolicyUse::Delete).await;
-            let may_remove_shared = match scope.place() {
-                Some(place) => shared::may_edit(caller, &place.bucket).await,
+            let may_remove_shared = match scope.location() {
+                Some(location) => shared::may_edit(caller, &location.bucket).await,
                 None => false,
             };
             if !may_remove_held && !may_remove_shared {
@@ -362,7 +364,7 @@ impl Grants {
         scope: &Scope,
     ) -> Result<Vec<Entry>, GrantError> {
         let selects = |grant: &SharedGrant| is_selected(grant, directory, holder, scope);
-        let mut buckets = self.settings_of(scope.place().map(|place| &place.bucket));
+        let mut buckets = self.settings_of(scope.location().map(|location| &location.bucket));
         let mut removed = Vec::new();
         while let Some(read) = buckets.try_next().await? {
             let name = &read.bucket.name;

@@ -64,7 +64,7 @@ pub(super) fn take(permissions: &mut Permissions, scope: &Scope) -> Vec<Entry> {
     taken
 }
 
-/// Adds a grant for a place that has none. Without a bucket's id, it goes into the policy that older gateways
+/// Adds a grant for a location that has none. Without a bucket's id, it goes into the policy that older gateways
 /// read.
 ///
 /// # Errors
@@ -130,9 +130,9 @@ mod tests {
 
     #[test]
     fn grants_of_an_unfinished_upgrade_stay_in_a_policy_that_can_be_edited() {
-        let entries_of = |places: &[(&str, Level)]| -> Vec<Entry> {
+        let entries_of = |folders: &[(&str, Level)]| -> Vec<Entry> {
             let entry = |(folder, level): &(&str, Level)| Entry::by_name("photos", folder, *level);
-            places.iter().map(entry).collect()
+            folders.iter().map(entry).collect()
         };
         let all = entries_of(&[
             ("", Level::Read),

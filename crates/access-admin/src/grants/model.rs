@@ -31,7 +31,7 @@ impl GrantSpec {
     ///
     /// # Errors
     /// See [`BucketFolder::new`].
-    pub fn place(&self) -> Result<BucketFolder, GrantError> {
+    pub fn location(&self) -> Result<BucketFolder, GrantError> {
         BucketFolder::new(&self.bucket, &self.folder)
     }
 }
@@ -50,9 +50,9 @@ pub struct BucketFolder {
 pub enum Scope {
     /// All grants.
     All,
-    /// Grants for this place, and for the folders within it.
+    /// Grants for this location, and for the folders within it.
     Within(BucketFolder),
-    /// Grants for this place only.
+    /// Grants for this location only.
     Exactly(BucketFolder),
 }
 
@@ -147,7 +147,7 @@ pub struct OtherAccess {
     /// Whether only some requests are allowed, such as those from certain addresses.
     pub is_conditional: bool,
     /// Rule that gives the access.
-    pub source: Source,
+    pub source: AccessSource,
     /// Shell command that ends the access, if there is one.
     pub removal: Option<String>,
     /// Whether that command also removes a `Deny`, and so can give the person other access.
@@ -157,7 +157,7 @@ pub struct OtherAccess {
 /// Rule that gives access.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-pub enum Source {
+pub enum AccessSource {
     /// The root user may use all buckets.
     Root,
     /// The person owns the bucket or the object.
@@ -220,7 +220,7 @@ pub struct Granted {
     pub previous: Option<Level>,
     /// Key of a user who had none.
     pub key: Option<NewKey>,
-    /// All that lets the person into this place now.
+    /// All that lets the person into this location now.
     pub access: Access,
     /// Levels of the grants that are stored with the person, by `BUCKET/FOLDER`. Only the operator gets them.
     pub held: BTreeMap<String, Level>,
@@ -235,7 +235,7 @@ pub struct Revoked {
     pub removed: Vec<Grant>,
     /// Places of those that provisioning has given through this process, and may give again.
     pub provisioned: Vec<String>,
-    /// All that still lets the person into the places concerned.
+    /// All that still lets the person into the locations concerned.
     pub remaining: Access,
     /// See [`Granted::held`].
     pub held: BTreeMap<String, Level>,
@@ -279,10 +279,10 @@ impl BucketFolder {
 }
 
 impl Scope {
-    pub(super) const fn place(&self) -> Option<&BucketFolder> {
+    pub(super) const fn location(&self) -> Option<&BucketFolder> {
         match self {
             Self::All => None,
-            Self::Within(place) | Self::Exactly(place) => Some(place),
+            Self::Within(location) | Self::Exactly(location) => Some(location),
         }
     }
 
@@ -290,13 +290,13 @@ impl Scope {
         let folder = with_slash(&entry.folder);
         let has_folder = match self {
             Self::All => true,
-            Self::Within(place) => folder.starts_with(&place.folder),
-            Self::Exactly(place) => folder == place.folder,
+            Self::Within(location) => folder.starts_with(&location.folder),
+            Self::Exactly(location) => folder == location.folder,
         };
         has_folder
             && self
-                .place()
-                .is_none_or(|place| place.bucket.as_str() == entry.bucket)
+                .location()
+                .is_none_or(|location| location.bucket.as_str() == entry.bucket)
     }
 }
 
@@ -342,7 +342,7 @@ impl Entry {
         }
     }
 
-    /// Sorts grants, and keeps the highest for each place.
+    /// Sorts grants, and keeps the highest for each location.
     pub(super) fn merge(mut entries: Vec<Self>) -> Vec<Self> {
         entries
             .sort_by(|a, b| (&a.bucket, &a.folder, b.level).cmp(&(&b.bucket, &b.folder, a.level)));
@@ -365,7 +365,7 @@ impl Person {
 
 impl Grant {
     /// Returns `BUCKET/FOLDER`. A `*` follows a folder that lacks its slash, since that covers longer names too.
-    pub fn place(&self) -> String {
+    pub fn path(&self) -> String {
         let is_open = with_slash(&self.folder) != self.folder;
         format!(
             "{}/{}{}",

@@ -28,7 +28,7 @@ const ACTIONS: [(Right, Action); 6] = [
     (Right::DeleteVersions, Action::new("s3:DeleteObjectVersion")),
 ];
 
-/// Maximum number of places that are named as obstacles of one grant.
+/// Maximum number of locations that are named as obstacles of one grant.
 const OBSTACLES_MAX: usize = 3;
 
 /// Condition keys of ordinary requests, by the action and by whether the request is signed.
@@ -41,7 +41,7 @@ enum Circumstances {
     Best,
 }
 
-/// Sender, and the place in a bucket that is examined.
+/// Sender, and the location in a bucket that is examined.
 #[derive(Clone, Copy)]
 pub(super) struct Probe<'a> {
     pub(super) bucket: &'a BucketName,
@@ -83,12 +83,12 @@ pub(super) fn is_folder(path: &str) -> bool {
 }
 
 impl Probe<'_> {
-    /// Whether a grant for this folder reaches into the examined place.
+    /// Whether a grant for this folder reaches into the examined location.
     pub(super) fn is_reached_by(&self, folder: &str) -> bool {
         self.path.starts_with(folder) || (is_folder(self.path) && folder.starts_with(self.path))
     }
 
-    /// Returns the keys in the examined place at which decisions can change.
+    /// Returns the keys in the examined location at which decisions can change.
     pub(super) fn keys(&self) -> BTreeSet<ObjectKey> {
         let Some(widest) = self.key_in("") else {
             return BTreeSet::new();
@@ -167,7 +167,7 @@ impl Probe<'_> {
         grant.obstacle = (!obstacles.is_empty()).then(|| obstacles.join("; "));
     }
 
-    /// Describes the first few keys in the examined place at which a rule denies a right under all conditions.
+    /// Describes the first few keys in the examined location at which a rule denies a right under all conditions.
     pub(super) fn obstacles(&self, right: Right) -> Vec<String> {
         let keys = self.keys();
         let is_denied = |key: &&ObjectKey| self.denial(right, key, Circumstances::Best).is_some();
@@ -194,10 +194,10 @@ impl Probe<'_> {
             reason if reason.is_explicit() => format!("denied by {reason}"),
             reason => reason.to_string(),
         };
-        let place = format!("{}/{}", self.bucket, key.as_str());
+        let path = format!("{}/{}", self.bucket, key.as_str());
         Some(match self.denial(first, key, Circumstances::Best) {
-            Some(_) => format!("cannot {verbs} {place}: {cause}"),
-            None => format!("can {verbs} {place} only under conditions, and is otherwise {cause}"),
+            Some(_) => format!("cannot {verbs} {path}: {cause}"),
+            None => format!("can {verbs} {path} only under conditions, and is otherwise {cause}"),
         })
     }
 
@@ -214,7 +214,7 @@ impl Probe<'_> {
         }
     }
 
-    /// Returns the key that stands for all of a folder that lies in the examined place.
+    /// Returns the key that stands for all of a folder that lies in the examined location.
     fn key_in(&self, folder: &str) -> Option<ObjectKey> {
         if !is_folder(self.path) {
             return ObjectKey::parse(self.path).ok();

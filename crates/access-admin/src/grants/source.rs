@@ -8,9 +8,9 @@ use cairn_policy::authorization::AllowReason;
 use cairn_policy::grants::inline::POLICY_NAME;
 
 use super::shared::SharedGrants;
-use super::{Holder, OtherAccess, PersonKind, Right, Source, held};
+use super::{AccessSource, Holder, OtherAccess, PersonKind, Right, held};
 
-impl Source {
+impl AccessSource {
     /// Returns the rules behind a reason of the engine; none if they are in the list of grants.
     pub(super) fn of(
         reason: &AllowReason,
@@ -82,7 +82,7 @@ impl Source {
     }
 }
 
-impl fmt::Display for Source {
+impl fmt::Display for AccessSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (name, group) = match self {
             Self::Root => return f.write_str("being the root user"),
@@ -108,10 +108,10 @@ fn has_denial(document: &str) -> bool {
 
 /// Returns the rules behind the name under which the engine reports an identity policy: an ARN, or
 /// `NAME of KIND HOLDER`.
-fn of_policy(reported: &str, holder: Holder<'_>, directory: &Directory) -> Vec<Source> {
+fn of_policy(reported: &str, holder: Holder<'_>, directory: &Directory) -> Vec<AccessSource> {
     if let Some((name, group)) = reported.split_once(" of group ") {
         let name = name.to_owned();
-        return vec![Source::InlinePolicy {
+        return vec![AccessSource::InlinePolicy {
             name,
             group: Some(group.to_owned()),
         }];
@@ -122,7 +122,9 @@ fn of_policy(reported: &str, holder: Holder<'_>, directory: &Directory) -> Vec<S
             .get(name)
             .is_some_and(|document| held::in_policy(name, document).is_some());
         let name = name.to_owned();
-        return Vec::from_iter((!is_listed).then_some(Source::InlinePolicy { name, group: None }));
+        return Vec::from_iter(
+            (!is_listed).then_some(AccessSource::InlinePolicy { name, group: None }),
+        );
     }
     let policy = directory.by_arn::<ManagedPolicy>(reported);
     let has = |permissions: &Permissions| {
@@ -140,7 +142,7 @@ fn of_policy(reported: &str, holder: Holder<'_>, directory: &Directory) -> Vec<S
         .then_some(None)
         .into_iter()
         .chain(through_groups)
-        .map(|group| Source::ManagedPolicy {
+        .map(|group| AccessSource::ManagedPolicy {
             arn: reported.to_owned(),
             group,
         })
@@ -167,14 +169,14 @@ pub(super) fn removal(
         format!("{AWS_CLI} iam")
     };
     Some(match &access.source {
-        Source::Owner if is_operator && who.kind == PersonKind::User => {
+        AccessSource::Owner if is_operator && who.kind == PersonKind::User => {
             format!("cairn admin user set {name} --suspended true")
         }
-        Source::Root | Source::Owner => return None,
-        Source::InlinePolicy {
+        AccessSource::Root | AccessSource::Owner => return None,
+        AccessSource::InlinePolicy {
             group: Some(group), ..
         }
-        | Source::ManagedPolicy {
+        | AccessSource::ManagedPolicy {
             group: Some(group), ..
         } => {
             format!(
@@ -182,34 +184,34 @@ pub(super) fn removal(
                 quote(group)
             )
         }
-        Source::InlinePolicy { name: policy, .. } if !may_delete_policy => {
+        AccessSource::InlinePolicy { name: policy, .. } if !may_delete_policy => {
             let target = format!("--{kind}-name {name} --policy-name {}", quote(policy));
             format!(
                 "{AWS_CLI} iam get-{kind}-policy {target} --query PolicyDocument --output json > policy.json && \
                  ${{EDITOR:-vi}} policy.json && {AWS_CLI} iam put-{kind}-policy {target} --policy-document file://policy.json"
             )
         }
-        Source::InlinePolicy { name: policy, .. } => {
+        AccessSource::InlinePolicy { name: policy, .. } => {
             format!(
                 "{iam} delete-{kind}-policy --{kind}-name {name} --policy-name {}",
                 quote(policy)
             )
         }
-        Source::ManagedPolicy { arn, .. } => {
+        AccessSource::ManagedPolicy { arn, .. } => {
             format!(
                 "{iam} detach-{kind}-policy --{kind}-name {name} --policy-arn {}",
                 quote(arn)
             )
         }
-        Source::BucketPolicy { .. } if may_delete_policy => {
+        AccessSource::BucketPolicy { .. } if may_delete_policy => {
             format!("{AWS_CLI} s3api delete-bucket-policy --bucket {bucket}")
         }
         // A statement can name others too, and its position changes with each edit, so a person has to look.
-        Source::BucketPolicy { .. } => format!(
+        AccessSource::BucketPolicy { .. } => format!(
             "{AWS_CLI} s3api get-bucket-policy --bucket {bucket} --query Policy --output text > policy.json && \
              ${{EDITOR:-vi}} policy.json && {AWS_CLI} s3api put-bucket-policy --bucket {bucket} --policy file://policy.json"
         ),
-        Source::Acl => acl_removal(access),
+        AccessSource::Acl => acl_removal(access),
     })
 }
 

@@ -22,8 +22,8 @@ use super::model::Entry;
 use super::probe::{Probe, UsualConditions, is_folder};
 use super::shared::{self, SharedGrants};
 use super::{
-    Access, BucketFolder, Caller, Field, Grant, GrantError, Grants, Holder, OtherAccess, Person,
-    PersonKind, Right, Source, held, source,
+    Access, AccessSource, BucketFolder, Caller, Field, Grant, GrantError, Grants, Holder,
+    OtherAccess, Person, PersonKind, Right, held, source,
 };
 
 /// Time after which a listing ends as incomplete. Whoever writes a policy can make each decision slow.
@@ -97,7 +97,7 @@ impl Grants {
         })
     }
 
-    /// Describes the first few places in a bucket at which its policy takes a right from the root user.
+    /// Describes the first few locations in a bucket at which its policy takes a right from the root user.
     ///
     /// # Errors
     /// `ChangeError::Unavailable`.
@@ -125,10 +125,10 @@ impl Grants {
         &self,
         caller: &dyn Caller,
         who: &Person,
-        place: Option<&BucketFolder>,
+        location: Option<&BucketFolder>,
     ) -> Access {
-        let bucket = place.map(|place| &place.bucket);
-        let folder = place.map_or("", |place| &place.folder);
+        let bucket = location.map(|location| &location.bucket);
+        let folder = location.map_or("", |location| &location.folder);
         let listed = self.survey(caller, Some(&who.arn), bucket, folder).await;
         listed.unwrap_or_else(|_| Access {
             is_incomplete: true,
@@ -210,7 +210,9 @@ impl Survey<'_> {
         }
         if bucket.is_none() {
             access.has_object_acls = false;
-            access.others.retain(|other| other.source != Source::Root);
+            access
+                .others
+                .retain(|other| other.source != AccessSource::Root);
             self.add_unexamined(unlisted, &mut access).await?;
         }
         Ok(access)
@@ -291,8 +293,8 @@ impl Survey<'_> {
             let mut shown = self.find(site, holder, visible, false).await?;
             let is_known = sees_bucket && self.is_named(site, holder);
             shown.others.retain(|other| {
-                (sees_bucket && other.source == Source::Owner)
-                    || (is_known && matches!(other.source, Source::BucketPolicy { .. }))
+                (sees_bucket && other.source == AccessSource::Owner)
+                    || (is_known && matches!(other.source, AccessSource::BucketPolicy { .. }))
             });
             for obstacle in shown
                 .grants
@@ -367,14 +369,16 @@ impl Survey<'_> {
         holder: Option<Holder<'_>>,
         access: &mut Access,
     ) {
-        let mut by_source: BTreeMap<(Source, bool), Reach> = BTreeMap::new();
+        let mut by_source: BTreeMap<(AccessSource, bool), Reach> = BTreeMap::new();
         for key in probe.keys() {
             if !self.has_time().await {
                 access.is_incomplete = true;
                 break;
             }
             for opening in probe.openings(&key) {
-                for source in Source::of(&opening.reason, holder, self.directory, &site.shared) {
+                for source in
+                    AccessSource::of(&opening.reason, holder, self.directory, &site.shared)
+                {
                     let reach = by_source
                         .entry((source, opening.is_conditional))
                         .or_default();
@@ -390,7 +394,7 @@ impl Survey<'_> {
             && policy.is_some_and(|policy| policy.principals().count() == 1);
         for ((source, is_conditional), reach) in by_source {
             let may_delete_policy = match source {
-                Source::BucketPolicy { .. } => is_whole_policy,
+                AccessSource::BucketPolicy { .. } => is_whole_policy,
                 _ => !holder.is_some_and(|holder| source.comes_with_grants(holder)),
             };
             let removal_lifts_denial = may_delete_policy

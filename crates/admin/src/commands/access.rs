@@ -17,7 +17,7 @@ pub const REVOKE_PATH: &str = "/admin/v1/revoke";
 /// Path of the endpoint that takes a [`Selection`] and returns an [`Access`]. It changes nothing.
 pub const LIST_PATH: &str = "/admin/v1/access";
 
-/// Person and place. `None` selects all.
+/// Person and location. `None` selects all.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Selection {
@@ -30,15 +30,15 @@ pub struct Selection {
 }
 
 pub(crate) async fn grant(admin: &Admin, spec: GrantSpec) -> Result<Granted, ChangeError> {
-    let place = spec.place()?;
+    let location = spec.location()?;
     if admin
         .access
         .grants
-        .find_bucket(&place.bucket)
+        .find_bucket(&location.bucket)
         .await?
         .is_none()
     {
-        let name = place.bucket;
+        let name = location.bucket;
         return Err(ChangeError::NoSuch(format!(
             "bucket {name} does not exist: create it with `cairn admin bucket create {name}`"
         )));
@@ -46,12 +46,12 @@ pub(crate) async fn grant(admin: &Admin, spec: GrantSpec) -> Result<Granted, Cha
     let granting = admin.access.grants.grant(
         &Operator,
         &spec.user,
-        &place,
+        &location,
         spec.level,
         Creation::IfMissing,
     );
     let granted = granting.await?;
-    tracing::info!(who = granted.grant.who.arn, bucket = spec.bucket, folder = place.folder, level = %spec.level, "gave a grant");
+    tracing::info!(who = granted.grant.who.arn, bucket = spec.bucket, folder = location.folder, level = %spec.level, "gave a grant");
     Ok(granted)
 }
 

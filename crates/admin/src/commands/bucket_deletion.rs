@@ -9,7 +9,7 @@ mod pass;
 use std::time::Duration;
 
 use cairn_access_admin::buckets::bucket_name;
-use cairn_access_admin::grants::{BucketFolder, Grant, Operator, Right, Scope, Source};
+use cairn_access_admin::grants::{AccessSource, BucketFolder, Grant, Operator, Right, Scope};
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::steps::{self, TimeLimit};
 use cairn_import::{Job, Phase};
@@ -154,7 +154,7 @@ pub(crate) async fn review(admin: &Admin, request: ReviewRequest) -> Result<Revi
     let by_policy = access.others.iter().filter(|other| {
         matches!(
             other.source,
-            Source::InlinePolicy { .. } | Source::ManagedPolicy { .. }
+            AccessSource::InlinePolicy { .. } | AccessSource::ManagedPolicy { .. }
         )
     });
     let mut policy_holders: Vec<_> = by_policy.map(|other| other.who.to_string()).collect();

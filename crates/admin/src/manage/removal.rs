@@ -1,4 +1,4 @@
-//! Removal of storage nodes, and the mark that keeps data off a disk.
+//! Removal of storage nodes, and the flag that keeps data off a disk.
 
 use cairn_admin_api::ChangeError;
 use cairn_client::Reports;

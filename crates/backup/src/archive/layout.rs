@@ -10,20 +10,20 @@ use crate::error::Error;
 /// Reference to a stored tree.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tree {
-    pub(crate) root: ItemPlace,
+    pub(crate) root: ItemPosition,
     /// Height of the root.
     pub(super) height: usize,
 }
 
 /// Position of an item. Numbers are bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ItemPlace {
+pub(crate) struct ItemPosition {
     pub(crate) volume: String,
     pub(crate) offset: usize,
     pub(crate) len: usize,
 }
 
-impl ItemPlace {
+impl ItemPosition {
     /// Returns the volume's id, followed by offset and length (u64, big endian). Part of the format.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let offset = (self.offset as u64).to_be_bytes();
@@ -45,7 +45,7 @@ impl ItemPlace {
         self.offset..self.offset + self.len
     }
 
-    /// Returns the error for an item whose content is not what its place in a point requires.
+    /// Returns the error for an item whose content is not what its position in a point requires.
     pub(crate) fn damaged(&self) -> Error {
         Error::Damaged(format!("packs/{}-*", self.volume))
     }

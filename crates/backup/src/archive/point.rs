@@ -50,7 +50,7 @@ pub(crate) struct Contents {
     pub(crate) groups: Vec<GroupContents>,
     /// Rows of all groups. Each key begins with the number of its group (u16, big endian).
     pub(crate) rows: Tree,
-    /// Encoded `ItemPlace` of each blob, by the blob's id (u128, big endian).
+    /// Encoded `ItemPosition` of each blob, by the blob's id (u128, big endian).
     pub(crate) blobs: Tree,
     /// Volumes with the nodes of the two trees. They contain no blobs.
     pub(crate) metadata_volumes: BTreeSet<String>,

@@ -14,7 +14,7 @@ use rocksdb::{
     WriteBatch,
 };
 
-use super::layout::{ItemPlace, VolumeSize, key_of};
+use super::layout::{ItemPosition, VolumeSize, key_of};
 use super::volume::Volume;
 use super::{Archive, Inventory, blocking};
 use crate::error::Error;
@@ -87,19 +87,22 @@ impl StoredItems {
         Ok(())
     }
 
-    /// Returns the place of an item. Blocks.
-    pub(super) fn place(&self, name: &str) -> Result<Option<ItemPlace>, Error> {
+    /// Returns the position of an item. Blocks.
+    pub(super) fn position(&self, name: &str) -> Result<Option<ItemPosition>, Error> {
         let value = self.0.database.get_pinned(name)?;
-        Ok(value.and_then(|value| ItemPlace::decode(&value)))
+        Ok(value.and_then(|value| ItemPosition::decode(&value)))
     }
 
-    /// Returns the place of each of these items.
-    pub(crate) async fn places(&self, names: Vec<String>) -> Result<Vec<Option<ItemPlace>>, Error> {
+    /// Returns the position of each of these items.
+    pub(crate) async fn positions(
+        &self,
+        names: Vec<String>,
+    ) -> Result<Vec<Option<ItemPosition>>, Error> {
         if names.is_empty() {
             return Ok(Vec::new());
         }
         let stored = self.clone();
-        blocking(move || names.iter().map(|name| stored.place(name)).collect()).await?
+        blocking(move || names.iter().map(|name| stored.position(name)).collect()).await?
     }
 
     /// Returns the size of a volume that was entered.
@@ -150,12 +153,12 @@ impl Index {
     fn add(&self, volume: &Volume) -> Result<(), rocksdb::Error> {
         let mut batch = WriteBatch::default();
         for (name, range) in volume.ranges().filter(|(name, _)| !name.is_empty()) {
-            let place = ItemPlace {
+            let position = ItemPosition {
                 volume: volume.id.clone(),
                 offset: range.start,
                 len: range.len(),
             };
-            batch.put(name, place.encode());
+            batch.put(name, position.encode());
         }
         self.sizes.lock().insert(volume.id.clone(), volume.size());
         self.database.write_without_wal(batch)

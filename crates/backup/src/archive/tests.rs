@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cairn_crypto::{KeyRing, MasterKey};
 use cairn_types::id::ClusterId;
 
-use super::layout::ItemPlace;
+use super::layout::ItemPosition;
 use super::volume::{Reader, Writer};
 use super::{Archive, Inventory, KnownSizes};
 use crate::archive::point::Point;
@@ -103,7 +103,7 @@ async fn one_item_is_read_from_a_volume_with_or_without_frames() {
         archive.put(&pack, content.clone()).await.unwrap();
         for (offset, len) in [(0, 1), (65_535, 2), (131_072, 68_928), (199_999, 2)] {
             let volume = volume.clone();
-            let place = ItemPlace {
+            let place = ItemPosition {
                 volume,
                 offset,
                 len,

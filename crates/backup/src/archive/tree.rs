@@ -4,7 +4,7 @@
 //! It is stored as an LZ4 block after its length (u32, little endian). Its name is `r` and the first 16 bytes of the
 //! SHA-256 of the rows, in hexadecimal digits; users control the rows, so the hash must resist collisions.
 //!
-//! A node of height 0 is a *leaf*. Any other node has one row for each child: its first key, and its `ItemPlace`.
+//! A node of height 0 is a *leaf*. Any other node has one row for each child: its first key, and its `ItemPosition`.
 //! Whether a node ends after a row depends only on that row, so a change moves no other node's bounds.
 
 mod build;
@@ -14,7 +14,7 @@ mod tests;
 
 use bytes::{Buf, BufMut, Bytes};
 
-use super::layout::{ItemPlace, Tree};
+use super::layout::{ItemPosition, Tree};
 use crate::error::Error;
 pub(crate) use build::{Leaves, TreeWriter};
 pub(crate) use nodes::{NodeCache, Nodes};
@@ -71,14 +71,14 @@ impl TreeCursor<'_> {
     /// Extends the path to the leaf in which `key` would be. The index in the leaf may be its end.
     fn descend(&mut self, key: &[u8]) -> Result<(), Error> {
         while self.path.len() <= self.tree.height {
-            let place = if self.path.is_empty() {
+            let position = if self.path.is_empty() {
                 Some(self.tree.root.clone())
             } else {
                 self.current()
-                    .and_then(|(_, child)| ItemPlace::decode(child))
+                    .and_then(|(_, child)| ItemPosition::decode(child))
             };
-            let place = place.ok_or_else(|| self.tree.root.damaged())?;
-            let rows = decode(&self.nodes.get(&place)?).ok_or_else(|| place.damaged())?;
+            let position = position.ok_or_else(|| self.tree.root.damaged())?;
+            let rows = decode(&self.nodes.get(&position)?).ok_or_else(|| position.damaged())?;
             let index = if self.path.len() == self.tree.height {
                 rows.partition_point(|(own, _)| &own[..] < key)
             } else {

@@ -7,7 +7,7 @@ use cairn_engine::{DeclaredChecksums, Source};
 use cairn_runtime::random;
 
 use super::Archive;
-use super::layout::{ItemPlace, VolumeSize};
+use super::layout::{ItemPosition, VolumeSize};
 use super::sealing::{PACK_LEN, SEALED_PACK_LEN};
 use crate::error::Error;
 
@@ -61,7 +61,7 @@ impl Volume {
         }
     }
 
-    /// Returns each item with its place in the volume.
+    /// Returns each item with its position in the volume.
     pub(crate) fn ranges(&self) -> impl Iterator<Item = (&str, Range<usize>)> {
         self.items.iter().scan(0, |end, (name, len)| {
             *end += len;
@@ -128,19 +128,19 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Ends the current item, and returns its place. The item is stored once its volume is finished.
-    pub(crate) async fn end_item(&mut self, name: String) -> Result<ItemPlace, Error> {
-        let place = ItemPlace {
+    /// Ends the current item, and returns its position. The item is stored once its volume is finished.
+    pub(crate) async fn end_item(&mut self, name: String) -> Result<ItemPosition, Error> {
+        let position = ItemPosition {
             volume: self.volume.id.clone(),
             offset: self.items_len,
             len: self.len - self.items_len,
         };
-        self.volume.items.push((name, place.len));
+        self.volume.items.push((name, position.len));
         self.items_len = self.len;
         if self.len >= self.volume_len.min(self.early_len) || self.volume.items.len() >= ITEMS_MAX {
             self.end_volume().await?;
         }
-        Ok(place)
+        Ok(position)
     }
 
     /// Returns the volumes that were finished since the last call.
@@ -227,10 +227,10 @@ impl Reader {
     }
 
     /// Creates a reader for one item whose neighbors are not needed.
-    pub(crate) fn of_item(archive: &Archive, place: ItemPlace) -> Self {
+    pub(crate) fn of_item(archive: &Archive, position: ItemPosition) -> Self {
         Self {
-            range: place.range(),
-            volume: place.volume,
+            range: position.range(),
+            volume: position.volume,
             is_selective: true,
             ..Self::new(archive)
         }

@@ -16,7 +16,7 @@ use cairn_types::account::CanonicalId;
 use cairn_types::id::{Order, VersionId};
 use cairn_types::lock::{LegalHold, ObjectLock};
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::feed::Origin;
+use cairn_types::namespace::feed::ChangeOrigin;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{Refusal, SettingsGuard};
 use cairn_types::object::ObjectVersion;
@@ -60,9 +60,9 @@ impl Destination {
         plan: &Plan,
     ) -> Result<Self, ChangeError> {
         let name = bucket_name(&plan.to_bucket)?;
-        let mut engine = store.engine.with_origin(Arc::new(Origin {
+        let mut engine = store.engine.with_origin(Arc::new(ChangeOrigin {
             principal: store.identities.config().root.identity.id.to_string(),
-            ..Origin::default()
+            ..ChangeOrigin::default()
         }));
         let (bucket, owner, settings) = match store.bucket(&name).await? {
             Some(present) => {

@@ -20,7 +20,7 @@ use futures::future::{join_all, try_join_all};
 use tokio::sync::{Mutex, Semaphore};
 
 use super::SaveProgress;
-use crate::archive::layout::ItemPlace;
+use crate::archive::layout::ItemPosition;
 use crate::archive::volume::{CONCURRENCY, SMALL_ITEM_LEN, Writer};
 use crate::archive::{Archive, StoredItems};
 use crate::error::Error;
@@ -122,10 +122,10 @@ impl<'a> BlobList<'a> {
         }
     }
 
-    /// Returns the next blobs, each with its place in the archive; `None` at the end. A page may be empty.
+    /// Returns the next blobs, each with its position in the archive; `None` at the end. A page may be empty.
     pub(super) async fn next_page(
         &mut self,
-    ) -> Result<Option<Vec<(Extent, Option<ItemPlace>)>>, Error> {
+    ) -> Result<Option<Vec<(Extent, Option<ItemPosition>)>>, Error> {
         let Some(from) = self.starts.pop() else {
             return Ok(None);
         };
@@ -142,9 +142,9 @@ impl<'a> BlobList<'a> {
         };
         self.starts.extend(next);
         let names = entries.iter().map(|entry| entry.extent.blob.to_string());
-        let places = self.stored.places(names.collect()).await?;
+        let positions = self.stored.positions(names.collect()).await?;
         let extents = entries.into_iter().map(|entry| entry.extent);
-        Ok(Some(extents.zip(places).collect()))
+        Ok(Some(extents.zip(positions).collect()))
     }
 }
 
@@ -182,10 +182,10 @@ impl BlobCopier<'_> {
         let mut plan = CopyPlan::default();
         let mut needed = BTreeMap::<String, usize>::new();
         while let Some(page) = list.next_page().await? {
-            for (extent, place) in page {
+            for (extent, position) in page {
                 plan.store_bytes += extent.stored_len;
-                match place {
-                    Some(place) => *needed.entry(place.volume).or_default() += place.len,
+                match position {
+                    Some(position) => *needed.entry(position.volume).or_default() += position.len,
                     None => plan.lacking_bytes += extent.stored_len,
                 }
             }
@@ -355,8 +355,10 @@ impl Backlog<'_> {
         while self.listed.is_empty()
             && let Some(page) = self.list.next_page().await?
         {
-            for (extent, place) in page {
-                if place.is_none_or(|place| self.plan.sparse_volumes.contains_key(&place.volume)) {
+            for (extent, position) in page {
+                if position
+                    .is_none_or(|position| self.plan.sparse_volumes.contains_key(&position.volume))
+                {
                     self.listed.push_back(extent);
                 }
             }

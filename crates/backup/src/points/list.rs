@@ -21,11 +21,11 @@ const LATE_MS: u64 = 60 * 60 * 1000;
 /// Histories that have backups at a place, in the order of their last points.
 pub(crate) struct Histories {
     pub(super) place: String,
-    pub(super) all: Vec<History>,
+    pub(super) all: Vec<HistoryPoints>,
 }
 
 /// Points of one history.
-pub(super) struct History {
+pub(super) struct HistoryPoints {
     pub(super) archive: Archive,
     /// Numbers of the points, oldest first.
     pub(super) numbers: Vec<u64>,
@@ -76,7 +76,7 @@ impl Histories {
         let reading = async {
             let mut all = Vec::new();
             for archive in Archive::find(store, keys).await? {
-                all.push(History::read(archive).await?);
+                all.push(HistoryPoints::read(archive).await?);
             }
             Ok::<_, Error>(all)
         };
@@ -96,7 +96,7 @@ impl Histories {
             "Backups at {}. --point takes a number or a time, which is in UTC.\n",
             self.place
         );
-        let has_points = |history: &&History| !history.numbers.is_empty();
+        let has_points = |history: &&HistoryPoints| !history.numbers.is_empty();
         let has_several = self.all.iter().filter(has_points).count() > 1;
         let mut lines = Vec::new();
         let mut ordinal = 0;
@@ -135,7 +135,7 @@ impl Histories {
     }
 
     /// Describes the server of a history, and its beginning if the server has several.
-    pub(super) fn title(&self, history: &History) -> String {
+    pub(super) fn title(&self, history: &HistoryPoints) -> String {
         let id = history.archive.cluster.to_string();
         let server = match history.lineage.server.as_str() {
             "" => format!("Server {id:.8}"),
@@ -143,7 +143,8 @@ impl Histories {
             name if name.contains(':') => format!("Server {id:.8} at {name}"),
             host => format!("Cluster {id:.8}, backed up by {host}"),
         };
-        let is_of_server = |other: &&History| other.archive.cluster == history.archive.cluster;
+        let is_of_server =
+            |other: &&HistoryPoints| other.archive.cluster == history.archive.cluster;
         if history.archive.history_ms > 0 {
             format!("{server}, {}.", history.beginning())
         } else if self.all.iter().filter(is_of_server).count() > 1 {
@@ -154,7 +155,7 @@ impl Histories {
     }
 }
 
-impl History {
+impl HistoryPoints {
     async fn read(archive: Archive) -> Result<Self, Error> {
         let numbers = Vec::from_iter(archive.numbers().await?);
         let recorded = archive.checks().await?.newest_point;

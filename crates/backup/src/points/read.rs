@@ -7,7 +7,7 @@ use cairn_types::namespace::{Query, Refusal, View};
 use futures::future::BoxFuture;
 
 use crate::archive::Archive;
-use crate::archive::layout::{ItemPlace, Tree};
+use crate::archive::layout::{ItemPosition, Tree};
 use crate::archive::point::Point;
 use crate::archive::tree::{NodeCache, Nodes, Row, TreeCursor};
 use crate::archive::volume::Reader;
@@ -72,9 +72,9 @@ impl PointReader {
             let Some(value) = self.cache.read(look_up).await? else {
                 return Ok(None);
             };
-            let place = ItemPlace::decode(&value);
-            let place = place.ok_or_else(|| self.blobs.root.damaged())?;
-            Ok(Some(Reader::of_item(&self.archive, place)))
+            let position = ItemPosition::decode(&value);
+            let position = position.ok_or_else(|| self.blobs.root.damaged())?;
+            Ok(Some(Reader::of_item(&self.archive, position)))
         })
     }
 

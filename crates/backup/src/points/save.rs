@@ -39,7 +39,7 @@ const PASSES_MAX: usize = 3;
 const READ_ATTEMPTS: usize = 2;
 
 /// Running store that a point is made of.
-pub struct Origin {
+pub struct SourceStore {
     /// Engine through which the blobs are read.
     pub engine: Engine,
     /// Client through which the blobs are listed and held.
@@ -96,7 +96,7 @@ struct SavedBlobs {
     unreadable_count: u64,
 }
 
-impl Origin {
+impl SourceStore {
     /// Returns a point for `Archive::commit`. `scratch` is a directory for an index of the stored items.
     ///
     /// # Errors

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use anyhow::{Context, Result, bail};
 use cairn_admin_api::units::Time;
 
-use super::list::{Histories, History};
+use super::list::{Histories, HistoryPoints};
 use crate::archive::Archive;
 use crate::archive::point::Point;
 use crate::error::Error;
@@ -29,8 +29,8 @@ impl Histories {
 
     /// Returns the last point of the only history that no other one continues. If the place has folders of another
     /// server, that point must have objects, because an empty store may come from mistyped directories.
-    fn newest(&self) -> Result<(&History, u64)> {
-        let is_continued = |history: &History| {
+    fn newest(&self) -> Result<(&HistoryPoints, u64)> {
+        let is_continued = |history: &HistoryPoints| {
             let end = history.archive.id_of(history.last);
             self.all.iter().any(|other| {
                 other.archive.cluster == history.archive.cluster
@@ -68,7 +68,7 @@ impl Histories {
         clusters.any(|cluster| Some(cluster) != first)
     }
 
-    async fn find(&self, name: &str) -> Result<(&History, u64)> {
+    async fn find(&self, name: &str) -> Result<(&HistoryPoints, u64)> {
         let is_named = |ms: u64| name == ms.to_string() || name == Time(ms).to_string();
         let mut found = Vec::new();
         // A point that cannot be read must not keep the others from being restored.
@@ -117,7 +117,9 @@ impl Histories {
 
 /// Of points with the same name in a place with Object Lock, returns the real one: the others are in folders that
 /// somebody has made up later. Returns `None` in other places, and if readable points differ in their numbers.
-async fn first_received<'a>(found: &[(&'a History, u64)]) -> Option<(&'a History, u64)> {
+async fn first_received<'a>(
+    found: &[(&'a HistoryPoints, u64)],
+) -> Option<(&'a HistoryPoints, u64)> {
     found.first()?.0.archive.versions().await.ok()??;
     let mut readable = Vec::new();
     for &(history, number) in found {

@@ -8,7 +8,7 @@ use cairn_identity::IdentityService;
 use cairn_runtime::{Metrics, Tasks};
 
 use super::LocalMetadata;
-use crate::points::Origin;
+use crate::points::SourceStore;
 
 /// Times of the backup of everything.
 #[derive(Debug, Clone, Copy)]
@@ -27,7 +27,7 @@ pub struct ScheduleSettings {
 /// Parts of a running store that the schedule uses.
 pub struct ScheduleParts {
     /// Source of the blobs, and client of the metadata.
-    pub origin: Origin,
+    pub origin: SourceStore,
     /// Metadata nodes of this process.
     pub local: LocalMetadata,
     /// Master keys, of which the first encrypts new files.

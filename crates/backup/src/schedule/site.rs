@@ -13,7 +13,7 @@ use cairn_runtime::{Metrics, Mutex, SharedClock};
 use super::{LocalMetadata, ScheduleParts, ScheduleSettings};
 use crate::archive::{Archive, LockUsage};
 use crate::error::Error;
-use crate::points::Origin;
+use crate::points::SourceStore;
 
 /// Labels that distinguish the counters of the backup of everything from those of the metadata's backup.
 const LABELS: &[(&str, &str)] = &[("kind", "everything")];
@@ -24,7 +24,7 @@ pub(crate) struct Site {
     pub(crate) clock: SharedClock,
     pub(crate) keys: KeyRing,
     pub(crate) meta: MetaClient,
-    pub(crate) origin: Origin,
+    pub(crate) origin: SourceStore,
     pub(super) local: LocalMetadata,
     /// See `ScheduleSettings::is_named_by_url`.
     pub(super) is_named_by_url: bool,

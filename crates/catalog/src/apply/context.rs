@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cairn_types::account::CanonicalId;
 use cairn_types::id::{BucketId, GroupId, VersionId};
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::feed::Origin;
+use cairn_types::namespace::feed::ChangeOrigin;
 use cairn_types::namespace::quota::Usage;
 use cairn_types::namespace::{Command, FEED_VERSION, Refusal};
 use cairn_types::time::Timestamp;
@@ -35,7 +35,7 @@ pub(super) struct CommandContext<'a, S> {
     apply_version: u32,
     /// Proposer's system clock; the group's clock if the command has no uptime.
     system_time: Timestamp,
-    origin: Option<&'a Origin>,
+    origin: Option<&'a ChangeOrigin>,
     /// Values to restore when the command is refused.
     initial: CachedRows,
     cached: CachedRows,
@@ -131,7 +131,7 @@ impl<'a, S: Store> CommandContext<'a, S> {
     }
 
     /// Returns the client's request that caused the command, if the gateway has attached it.
-    pub(super) fn origin(&self) -> Option<&'a Origin> {
+    pub(super) fn origin(&self) -> Option<&'a ChangeOrigin> {
         self.origin
     }
 

@@ -6,7 +6,7 @@ use cairn_types::encryption::{
     AES_256_GCM, Encryption, EncryptionMode, KmsParameters, PACKAGE_PLAIN_LEN, encrypted_len,
 };
 use cairn_types::etag::ETag;
-use cairn_types::namespace::feed::{ChangeKind, Origin};
+use cairn_types::namespace::feed::{ChangeKind, ChangeOrigin};
 use cairn_types::namespace::{ENCRYPTION_VERSION, Refusal};
 use cairn_types::object::{Content, Extent, NewObject, NewPart, NewUpload, ObjectHeaders};
 use cairn_types::tag::Tags;
@@ -135,7 +135,7 @@ pub(super) fn check_item_count(count: usize) -> Result<(), Refusal> {
     require(is_valid, "a request must name 1 to 1000 items")
 }
 
-pub(super) fn check_origin(origin: Option<&Origin>) -> Result<(), Refusal> {
+pub(super) fn check_origin(origin: Option<&ChangeOrigin>) -> Result<(), Refusal> {
     let Some(origin) = origin else {
         return Ok(());
     };

@@ -4,7 +4,7 @@ use cairn_schema::field::{Field, encode_all};
 use cairn_schema::{DecodeError, proto};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::feed::{
-    ConsumerId, ConsumerKind, Entry, FeedLimits, Period, Position, Progress,
+    ConsumerId, ConsumerKind, ConsumerPeriod, Entry, FeedLimits, Position, Progress,
 };
 use cairn_types::time::Timestamp;
 
@@ -223,7 +223,7 @@ impl Record for ConsumerRow {
 
 /// Periods of a consumer, oldest first. The last one has rules.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct PeriodsRow(pub(crate) Vec<Period>);
+pub(crate) struct PeriodsRow(pub(crate) Vec<ConsumerPeriod>);
 
 impl Record for PeriodsRow {
     const KIND: &'static str = "PeriodsRecord";

@@ -3,7 +3,7 @@
 use cairn_catalog::{feed_head, feed_stamp, restore_feeds};
 use cairn_types::lock::{BucketLock, LegalHold};
 use cairn_types::namespace::data::{KeyAction, WriteCondition};
-use cairn_types::namespace::feed::{ChangeKind, ConsumerKind, FeedMutation, Origin, Payload};
+use cairn_types::namespace::feed::{ChangeKind, ChangeOrigin, ConsumerKind, FeedMutation, Payload};
 use cairn_types::namespace::{DataMutation, Mutation, Refusal};
 use cairn_types::settings::{Quota, SettingChange};
 use cairn_types::storage_class::StorageClass;
@@ -116,10 +116,10 @@ fn repeated_request_has_one_entry_with_its_origin_and_a_refused_one_has_none() {
         object: inline(b"12"),
         condition: WriteCondition::Always,
     }));
-    command.request.origin = Some(Box::new(Origin {
+    command.request.origin = Some(Box::new(ChangeOrigin {
         principal: "alice".to_owned(),
         created_by: Some(ChangeKind::Copy),
-        ..Origin::default()
+        ..ChangeOrigin::default()
     }));
     apply_data(&mut group.store, &command).unwrap();
     apply_data(&mut group.store, &command).unwrap();

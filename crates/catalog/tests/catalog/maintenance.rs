@@ -430,11 +430,11 @@ fn batch_has_one_epoch_and_all_effects_or_none() {
     ] {
         assert!(change(&mut group, Change::Batch(refused)).is_err());
     }
-    let mark = Change::SetFilled {
+    let flag = Change::SetFilled {
         group: GROUP,
         is_filled: true,
     };
-    let batch = Change::Batch(vec![gone(1), gone(2), mark, open(1, 0, 4)]);
+    let batch = Change::Batch(vec![gone(1), gone(2), flag, open(1, 0, 4)]);
     assert_eq!(change(&mut group, batch.clone()), CHANGED);
     assert_eq!(change(&mut group, batch), UNCHANGED);
     let after = topology(&group);

@@ -7,7 +7,7 @@ use cairn_erasure::placement::{Candidate, Concentration, FailureDomains};
 use cairn_types::cluster::{Disk, Profile};
 use cairn_types::id::{DiskId, NodeId, PlacementGroupId};
 
-use super::{NoPlace, PlannedMove, Usage};
+use super::{NoReplacement, PlannedMove, Usage};
 
 /// Free space that a disk must keep beyond its new member. With less, the disk counts as full.
 const HEADROOM_BYTES: u64 = 32 << 20;
@@ -223,10 +223,10 @@ impl<'a> Forecast<'a> {
         id: PlacementGroupId,
         shard: u8,
         is_usable: &dyn Fn(DiskId) -> bool,
-    ) -> Result<PlannedMove, NoPlace> {
-        let group = self.group(id).ok_or(NoPlace::Unknown)?;
+    ) -> Result<PlannedMove, NoReplacement> {
+        let group = self.group(id).ok_or(NoReplacement::Unknown)?;
         let from = group.members.get(usize::from(shard));
-        let from = *from.ok_or(NoPlace::Unknown)?;
+        let from = *from.ok_or(NoReplacement::Unknown)?;
         let profile = group.profile;
         let bytes = group.bytes;
         let holders = self.layout.holders(id);
@@ -257,9 +257,9 @@ impl<'a> Forecast<'a> {
             let class = group.class.to_owned();
             let is_only_class = self.disks.values().all(|disk| disk.class == class);
             return Err(if is_only_class {
-                NoPlace::Disks { profile }
+                NoReplacement::Disks { profile }
             } else {
-                NoPlace::DisksOfClass { profile, class }
+                NoReplacement::DisksOfClass { profile, class }
             });
         }
         let per_node = |members: &[DiskId]| {
@@ -278,8 +278,8 @@ impl<'a> Forecast<'a> {
                 )
             });
         match best {
-            None => Err(NoPlace::Nodes { profile }),
-            Some((true, ..)) => Err(NoPlace::Space { bytes }),
+            None => Err(NoReplacement::Nodes { profile }),
+            Some((true, ..)) => Err(NoReplacement::Space { bytes }),
             Some(&(.., to)) => Ok(PlannedMove {
                 group: id,
                 shard,

@@ -13,8 +13,8 @@ use cairn_types::id::{ClusterId, Epoch, NodeId, PoolId};
 use cairn_types::time::Timestamp;
 
 use super::{
-    DiskHealth, DiskId, DiskUsage, Layout, NoPlace, PlacementGroup, PlacementGroupId, PlannedMove,
-    Profile, Replacer, Usage, balance, drain_plan, weakened_groups,
+    DiskHealth, DiskId, DiskUsage, Layout, NoReplacement, PlacementGroup, PlacementGroupId,
+    PlannedMove, Profile, Replacer, Usage, balance, drain_plan, weakened_groups,
 };
 
 const MIB: u64 = 1 << 20;
@@ -241,7 +241,7 @@ impl Simulation {
         counts.max().unwrap()
     }
 
-    fn drain(&self, leaving: &[DiskId]) -> Result<Vec<PlannedMove>, NoPlace> {
+    fn drain(&self, leaving: &[DiskId]) -> Result<Vec<PlannedMove>, NoReplacement> {
         drain_plan(&self.layout(), &self.usage(), leaving, |_| true)
     }
 }
@@ -252,7 +252,7 @@ fn replacement(
     group: PlacementGroupId,
     shard: u8,
     is_usable: impl Fn(DiskId) -> bool,
-) -> Result<DiskId, NoPlace> {
+) -> Result<DiskId, NoReplacement> {
     Ok(Replacer::new(layout, usage)
         .choose(group, shard, &is_usable)?
         .to)
@@ -393,11 +393,14 @@ fn three_nodes_keep_two_members_each_through_losses_drains_and_balancing() {
         cluster.write(100 * GIB);
         assert_eq!(cluster.most_per_node(), 2);
         for leaving in [&small[..1], &small, &large[..5]] {
-            assert!(matches!(cluster.drain(leaving), Err(NoPlace::Nodes { .. })));
+            assert!(matches!(
+                cluster.drain(leaving),
+                Err(NoReplacement::Nodes { .. })
+            ));
             let mut usage = cluster.usage();
             usage.disks.retain(|disk, _| !leaving.contains(disk));
             let rebuilds = drain_plan(&cluster.layout(), &usage, leaving, |_| true);
-            assert!(matches!(rebuilds, Err(NoPlace::Nodes { .. })));
+            assert!(matches!(rebuilds, Err(NoReplacement::Nodes { .. })));
         }
         for planned in cluster.drain(&large[..4]).unwrap() {
             cluster.apply(&planned);
@@ -429,10 +432,10 @@ fn open_move_takes_room_and_its_source_is_a_place_for_its_own_index_only() {
     });
     let choose = |group, shard| replacement(&cluster.layout(), &usage, group, shard, |_| true);
     assert_eq!(choose(id, 0), Ok(source));
-    assert!(matches!(choose(id, 1), Err(NoPlace::Disks { .. })));
+    assert!(matches!(choose(id, 1), Err(NoReplacement::Disks { .. })));
     assert!(matches!(
         choose(PlacementGroupId::new(2), 0),
-        Err(NoPlace::Space { .. })
+        Err(NoReplacement::Space { .. })
     ));
 }
 
@@ -459,13 +462,19 @@ fn drain_counts_on_the_source_of_an_open_move() {
 fn drain_is_refused_without_disks_nodes_or_space() {
     let mut six = Simulation::filled("4+2", (6, 1), 12 * GIB, 1);
     let first = six.disks()[0];
-    assert!(matches!(six.drain(&[first]), Err(NoPlace::Disks { .. })));
+    assert!(matches!(
+        six.drain(&[first]),
+        Err(NoReplacement::Disks { .. })
+    ));
     six.add_node("", &[GIB]);
-    assert!(matches!(six.drain(&[first]), Err(NoPlace::Space { .. })));
+    assert!(matches!(
+        six.drain(&[first]),
+        Err(NoReplacement::Space { .. })
+    ));
     let three = Simulation::filled("4+2", (3, 4), GIB, 1);
     assert!(matches!(
         three.drain(&three.disks()[..4]),
-        Err(NoPlace::Nodes { .. })
+        Err(NoReplacement::Nodes { .. })
     ));
     assert!(three.drain(&three.disks()[..2]).is_ok());
     let single = Simulation::filled("2+1", (1, 4), GIB, 1);
@@ -517,7 +526,7 @@ fn members_move_only_to_disks_of_the_class_of_their_pool() {
         let leaving = [cluster.disks()[0]];
         assert_eq!(cluster.settle(4), []);
         let refusal = cluster.drain(&leaving).unwrap_err();
-        assert!(matches!(refusal, NoPlace::DisksOfClass { class, .. } if class == own));
+        assert!(matches!(refusal, NoReplacement::DisksOfClass { class, .. } if class == own));
 
         cluster.topology.disks[4].class = own.to_owned();
         for moves in [cluster.drain(&leaving).unwrap(), cluster.settle(4)] {

@@ -136,7 +136,7 @@ pub(super) fn revoke(cli: &Cli, arguments: &RevokeArguments) -> Result<()> {
             format!(
                 "revoked the grant of {who} to {} {}\n",
                 grant.level.verbs(),
-                grant.place()
+                grant.path()
             )
         };
         card.removed.iter().map(ended).collect::<String>() + &remaining
@@ -170,7 +170,7 @@ fn rights(granted: &Granted) -> String {
     } else {
         held.clone()
     };
-    listed.insert(grant.place(), grant.level);
+    listed.insert(grant.path(), grant.level);
     let mut lines: Vec<_> = listed
         .iter()
         .map(|(place, level)| format!("{who} may {} {place}", level.verbs()))
@@ -185,7 +185,7 @@ fn rights(granted: &Granted) -> String {
     if granted.previous > Some(grant.level) {
         lines.push(format!(
             "This replaces the grant to write {}. To undo that: cairn admin grant {} --write",
-            grant.place(),
+            grant.path(),
             text::arguments(grant)
         ));
         let changes = |can: &[Right]| {
@@ -196,7 +196,7 @@ fn rights(granted: &Granted) -> String {
         writing.grants.retain(|grant| changes(&grant.can));
         writing.others.retain(|other| changes(&other.can));
         if !writing.grants.is_empty() || !writing.others.is_empty() {
-            lines.push(text::remaining(who, &grant.place(), &writing));
+            lines.push(text::remaining(who, &grant.path(), &writing));
         }
     }
     lines.extend(text::obstacle(grant));

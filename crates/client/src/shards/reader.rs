@@ -25,7 +25,7 @@ const SHARED_FRAMES_MAX: u32 = 8;
 
 /// Requested frames of one cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Slice {
+pub struct RequestedFrames {
     /// Stripe of the cell.
     pub stripe: u32,
     /// First frame within the cell, from 0.
@@ -85,7 +85,7 @@ impl ShardClient {
     pub async fn read_shard(
         &self,
         address: ShardAddress,
-        slices: &[Slice],
+        slices: &[RequestedFrames],
         check: FrameCheck,
     ) -> Result<FrameStream, ShardError> {
         self.health.record_use();
@@ -112,7 +112,7 @@ impl ShardClient {
     pub async fn read_shard_in_background(
         &self,
         address: ShardAddress,
-        slice: Slice,
+        slice: RequestedFrames,
     ) -> Result<FrameStream, ShardError> {
         let share_percent = self.topology.current().controls().repair_share_percent;
         let request = ReadShardRequest {
@@ -129,7 +129,7 @@ impl ShardClient {
     pub async fn read_peer_shard(
         &self,
         address: ShardAddress,
-        slice: Slice,
+        slice: RequestedFrames,
     ) -> Result<Frames, ShardError> {
         let disk = address.disk;
         let request = read_request(address, &[slice], FrameCheck::Hashes);
@@ -144,7 +144,11 @@ impl ShardClient {
 
     /// Returns the client through which a read shares a call with others, if the read is short and goes to another
     /// process. The write probe's reads are too rare to gain from that.
-    fn shared_reads(&self, address: ShardAddress, slices: &[Slice]) -> Option<Arc<SharedReads>> {
+    fn shared_reads(
+        &self,
+        address: ShardAddress,
+        slices: &[RequestedFrames],
+    ) -> Option<Arc<SharedReads>> {
         let is_short =
             matches!(slices, [slice] if (1..=SHARED_FRAMES_MAX).contains(&slice.frame_count));
         if !is_short || address.blob.is_probe() {
@@ -249,7 +253,11 @@ impl ShardList {
     }
 }
 
-fn read_request(address: ShardAddress, slices: &[Slice], check: FrameCheck) -> ReadShardRequest {
+fn read_request(
+    address: ShardAddress,
+    slices: &[RequestedFrames],
+    check: FrameCheck,
+) -> ReadShardRequest {
     let slices = slices.iter().map(|slice| CellSlice {
         stripe: slice.stripe,
         first_frame: slice.first_frame,

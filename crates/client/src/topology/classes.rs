@@ -52,9 +52,9 @@ impl Layout {
         disks.filter(move |disk| disk.class == class)
     }
 
-    /// Whether a disk is of another class than the pool of a placement group uses. A member becomes foreign
+    /// Whether a disk is of another class than the pool of a placement group uses. That happens to a member
     /// when the operator changes its class.
-    pub fn is_foreign(&self, group: &PlacementGroup, disk: DiskId) -> bool {
+    pub fn has_wrong_class(&self, group: &PlacementGroup, disk: DiskId) -> bool {
         let class = self.disk_class_of(group.pool);
         self.disk(disk).is_some_and(|disk| disk.class != class)
     }

@@ -11,7 +11,7 @@ pub(super) struct MemberIndex {
     /// For each disk of the topology, the positions of its groups and its index in each.
     by_disk: Vec<Vec<(usize, u8)>>,
     /// Groups with a member of another class than their pool uses.
-    with_foreign: Vec<PlacementGroupId>,
+    with_wrong_class: Vec<PlacementGroupId>,
 }
 
 impl Layout {
@@ -37,8 +37,8 @@ impl Layout {
         !self.places_of(disk).is_empty() || moves.any(|open| open.sources.contains(&disk))
     }
 
-    /// Returns the groups with a member for which `is_foreign` holds.
-    pub fn groups_with_foreign_members(&self) -> &[PlacementGroupId] {
+    /// Returns the groups with a member for which `has_wrong_class` holds.
+    pub fn groups_with_wrong_class(&self) -> &[PlacementGroupId] {
         let pools = &self.topology.pools;
         let disks = &self.topology.disks;
         if pools.iter().all(|pool| pool.disk_class.is_none())
@@ -46,30 +46,30 @@ impl Layout {
         {
             return &[];
         }
-        &self.member_index().with_foreign
+        &self.member_index().with_wrong_class
     }
 
     fn member_index(&self) -> &MemberIndex {
         self.members.get_or_init(|| {
             let disks = &self.topology.disks;
             let mut by_disk = vec![Vec::new(); disks.len()];
-            let mut with_foreign = Vec::new();
+            let mut with_wrong_class = Vec::new();
             for (position, group) in self.topology.placement_groups.iter().enumerate() {
                 let class = self.disk_class_of(group.pool);
-                let mut has_foreign = false;
+                let mut has_wrong_class = false;
                 for (shard, member) in (0..).zip(&group.members) {
                     if let Some(&at) = self.disks.get(member)
                         && let (Some(places), Some(disk)) = (by_disk.get_mut(at), disks.get(at))
                     {
                         places.push((position, shard));
-                        has_foreign |= !disk.class.bytes().eq(class.bytes());
+                        has_wrong_class |= !disk.class.bytes().eq(class.bytes());
                     }
                 }
-                with_foreign.extend(has_foreign.then_some(group.id));
+                with_wrong_class.extend(has_wrong_class.then_some(group.id));
             }
             MemberIndex {
                 by_disk,
-                with_foreign,
+                with_wrong_class,
             }
         })
     }

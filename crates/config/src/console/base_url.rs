@@ -74,7 +74,7 @@ impl BaseUrl {
             .ok_or(UrlError::NotOrigin)
     }
 
-    /// Returns scheme, host and port as in the header `Origin`.
+    /// Returns scheme, host and port as in the header `SettingOrigin`.
     pub fn origin(&self) -> &str {
         &self.origin
     }

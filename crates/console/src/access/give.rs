@@ -79,18 +79,18 @@ pub(super) async fn save(context: &Context) -> Result<Response, PageError> {
     let folder = context
         .optional("prefix")
         .unwrap_or(context.field("prefix"));
-    let place = grants::typed_place(bucket.as_str(), folder, linked)?;
+    let location = grants::typed_location(bucket.as_str(), folder, linked)?;
     if context.field("step") == "publish" {
-        return review_publication(context, &place).await;
+        return review_publication(context, &location).await;
     }
     let who = match (context.field("person"), context.field("name").trim()) {
         (typed, "") | ("", typed) if !typed.is_empty() => typed,
         _ => return Err(PageError::invalid(text::give::choose())),
     };
     let level = grants::typed_level(context);
-    let granted = grants::give(context, who, &place, level, Creation::Never).await?;
+    let granted = grants::give(context, who, &location, level, Creation::Never).await?;
     let name = format::name(&granted.grant.who);
-    let path = format::name(&place);
+    let path = format::name(&location);
     let notice = match (level, granted.previous) {
         (Level::Write, _) => text::give::saved_write(name, path),
         (Level::Read, Some(Level::Write)) => text::give::narrowed(name, path),
@@ -99,7 +99,7 @@ pub(super) async fn save(context: &Context) -> Result<Response, PageError> {
     let result = POLICY
         .link(&bucket)
         .with("given", &granted.grant.who.arn)
-        .with("folder", &place.folder);
+        .with("folder", &location.folder);
     let command = grants::grant_command(context, &granted.grant);
     Ok(context.done(&result, notice, command))
 }
@@ -112,13 +112,13 @@ async fn require_list(context: &Context, bucket: &BucketName) -> Result<(), Page
 
 async fn review_publication(
     context: &Context,
-    place: &BucketFolder,
+    location: &BucketFolder,
 ) -> Result<Response, PageError> {
-    if !POLICY.store.may_change(context, &place.bucket).await {
+    if !POLICY.store.may_change(context, &location.bucket).await {
         return Err(PageError::denied());
     }
-    let stored = POLICY.store.read(context, &place.bucket).await?;
-    let policy = with_public_prefix(&stored.document, &place.bucket, &place.folder)?;
+    let stored = POLICY.store.read(context, &location.bucket).await?;
+    let policy = with_public_prefix(&stored.document, &location.bucket, &location.folder)?;
     let review = change::review(context, &POLICY, &stored, &policy.to_string()).await?;
     super::page(context, Some(review)).await
 }

@@ -69,13 +69,13 @@ pub(super) async fn of_bucket(
 pub(crate) async fn give(
     context: &Context,
     who: &str,
-    place: &BucketFolder,
+    location: &BucketFolder,
     level: Level,
     creation: Creation,
 ) -> Result<Granted, PageError> {
     let grants = &context.services().admin.access.grants;
     let caller = SignedIn::of(context)?;
-    let result = grants.grant(&caller, who, place, level, creation).await;
+    let result = grants.grant(&caller, who, location, level, creation).await;
     let result = result.map_err(PageError::from);
     let details = [
         ("access", json!(level)),
@@ -84,7 +84,7 @@ pub(crate) async fn give(
     audit(
         context,
         "grant",
-        (who, place),
+        (who, location),
         &details,
         result.as_ref().err(),
     );
@@ -94,19 +94,25 @@ pub(crate) async fn give(
 pub(super) async fn take(
     context: &Context,
     who: &str,
-    place: &BucketFolder,
+    location: &BucketFolder,
 ) -> Result<Revoked, PageError> {
     let grants = &context.services().admin.access.grants;
     let caller = SignedIn::of(context)?;
-    let scope = Scope::Exactly(place.clone());
+    let scope = Scope::Exactly(location.clone());
     let result = grants.revoke(&caller, who, &scope).await;
     let result = result.map_err(PageError::from);
-    audit(context, "revoke", (who, place), &[], result.as_ref().err());
+    audit(
+        context,
+        "revoke",
+        (who, location),
+        &[],
+        result.as_ref().err(),
+    );
     result
 }
 
-/// Returns the place of a form. The folder of a link is exact: it may begin with a space or a slash.
-pub(crate) fn typed_place(
+/// Returns the bucket and the folder of a form. The folder of a link is exact: it may begin with a space or a slash.
+pub(crate) fn typed_location(
     bucket: &str,
     folder: &str,
     linked: &str,
@@ -130,21 +136,21 @@ pub(crate) fn grant_command(context: &Context, grant: &Grant) -> Option<Command>
         Level::Write => "grant --write",
     };
     let command = people::with_name(Command::admin(words), grant.who.reference());
-    context.is_operator().then(|| command.arg(grant.place()))
+    context.is_operator().then(|| command.arg(grant.path()))
 }
 
 /// Records a change as the admin API does. The list is changed within the process, so no listener sees it.
 fn audit(
     context: &Context,
     operation: &str,
-    (who, place): (&str, &BucketFolder),
+    (who, location): (&str, &BucketFolder),
     details: &[(&str, Value)],
     error: Option<&PageError>,
 ) {
     let target = [
         ("user", json!(who)),
-        ("bucket", json!(place.bucket.as_str())),
-        ("folder", json!(place.folder)),
+        ("bucket", json!(location.bucket.as_str())),
+        ("folder", json!(location.folder)),
     ];
     let parameters = target.iter().chain(details).cloned();
     let status = error.map_or(StatusCode::OK, PageError::status);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
 use cairn_access_admin::grants::{
-    Access, Grant, Holder, Level, OtherAccess, Person, PersonKind, Right, Source,
+    Access, AccessSource, Grant, Holder, Level, OtherAccess, Person, PersonKind, Right,
 };
 use cairn_identity::{DEFAULT_ACCOUNT, Directory};
 use cairn_types::name::BucketName;
@@ -170,7 +170,7 @@ impl Remaining {
         let of_grants = (access.grants.iter())
             .filter(|grant| applies(&grant.who, &grant.bucket, &grant.can))
             .map(|grant| {
-                text::access_list::way(grant_reason(grant), rights(&grant.can), grant.place())
+                text::access_list::way(grant_reason(grant), rights(&grant.can), grant.path())
             });
         let of_others = (access.others.iter())
             .filter(|other| applies(&other.who, &other.bucket, &other.can))
@@ -198,7 +198,7 @@ impl Rows<'_> {
         };
         let may_remove = grants::may(context, action, &grant.who.arn).await
             || self.changeable_policy(&grant.bucket).await.is_some();
-        let path = grant.place();
+        let path = grant.path();
         let removal = Removal {
             action: Link::to("remove-grant")
                 .with("bucket", &grant.bucket)
@@ -230,7 +230,7 @@ impl Rows<'_> {
         let OtherAccess { who, source, .. } = other;
         let mut page_of_reason = people::page_of_policy(context, who, source).await;
         let mut removal = people::removal_of_policy(context, who, source).await;
-        if let Source::BucketPolicy { statement, .. } = source {
+        if let AccessSource::BucketPolicy { statement, .. } = source {
             let bucket = BucketName::parse(&other.bucket).ok();
             let elsewhere = bucket.filter(|_| self.view == View::Person);
             page_of_reason = elsewhere.map(|bucket| POLICY.link(&bucket));
@@ -254,7 +254,7 @@ impl Rows<'_> {
             command: other
                 .removal
                 .clone()
-                .filter(|_| matches!(source, Source::Acl)),
+                .filter(|_| matches!(source, AccessSource::Acl)),
         }
     }
 
@@ -361,20 +361,20 @@ const fn grant_reason(grant: &Grant) -> &'static str {
     }
 }
 
-fn other_reason(source: &Source) -> String {
+fn other_reason(source: &AccessSource) -> String {
     let policy = |name: &str, group: Option<&String>| match group {
         Some(group) => text::access_list::by_group(name, group),
         None => text::access_list::by_policy(name),
     };
     match source {
-        Source::Root => text::access_list::by_root().to_owned(),
-        Source::Owner => text::access_list::by_ownership().to_owned(),
-        Source::Acl => text::access_list::by_acl().to_owned(),
-        Source::InlinePolicy { name, group } => policy(name, group.as_ref()),
-        Source::ManagedPolicy { arn, group } => {
+        AccessSource::Root => text::access_list::by_root().to_owned(),
+        AccessSource::Owner => text::access_list::by_ownership().to_owned(),
+        AccessSource::Acl => text::access_list::by_acl().to_owned(),
+        AccessSource::InlinePolicy { name, group } => policy(name, group.as_ref()),
+        AccessSource::ManagedPolicy { arn, group } => {
             policy(arn.rsplit('/').next().unwrap_or(arn), group.as_ref())
         }
-        Source::BucketPolicy { sid: Some(sid), .. } => text::access_list::by_statement(sid),
-        Source::BucketPolicy { .. } => text::access::policy().to_owned(),
+        AccessSource::BucketPolicy { sid: Some(sid), .. } => text::access_list::by_statement(sid),
+        AccessSource::BucketPolicy { .. } => text::access::policy().to_owned(),
     }
 }

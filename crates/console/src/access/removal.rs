@@ -11,19 +11,23 @@ use crate::settings::json::set;
 use crate::{Context, Document, PageError, Response, format, pointer, text};
 
 pub(super) async fn remove_grant(context: &Context) -> Result<Response, PageError> {
-    let place = BucketFolder::new(context.query("bucket"), context.query("folder"))?;
-    let revoked = grants::take(context, context.field("person"), &place).await?;
+    let location = BucketFolder::new(context.query("bucket"), context.query("folder"))?;
+    let revoked = grants::take(context, context.field("person"), &location).await?;
     if revoked.removed.is_empty() {
         return Err(PageError::conflict(text::access_list::no_grant()));
     }
     let name = format::name(&revoked.who);
     let notice = if revoked.provisioned.is_empty() {
-        text::access_list::removed(name, format::name(&place))
+        text::access_list::removed(name, format::name(&location))
     } else {
-        text::access_list::removed_provisioned(name, format::name(&place))
+        text::access_list::removed_provisioned(name, format::name(&location))
     };
     // `cairn admin revoke` would also remove the grants for the folders within this one.
-    Ok(context.done(&context.back_or(POLICY.link(&place.bucket)), notice, None))
+    Ok(context.done(
+        &context.back_or(POLICY.link(&location.bucket)),
+        notice,
+        None,
+    ))
 }
 
 /// Removes a user or role from the statement whose index is in the field `item`, if that allows something.

@@ -16,7 +16,7 @@ use crate::{Command, Context, Document, Link, PageError, Response, text};
 
 #[derive(Template)]
 #[template(path = "access/website.html")]
-pub(crate) struct Switch<'a> {
+pub(crate) struct WebsiteToggle<'a> {
     context: &'a Context,
     link: Link,
     epoch: u64,
@@ -45,7 +45,7 @@ struct Plan {
     exposure: Option<String>,
 }
 
-impl<'a> Switch<'a> {
+impl<'a> WebsiteToggle<'a> {
     pub(crate) async fn new(context: &'a Context, website: &Stored) -> Result<Self, PageError> {
         let bucket = &website.bucket;
         let rights = context.bucket_rights(bucket).await?;

@@ -4,7 +4,7 @@ use askama::Template;
 use cairn_admin_api::partial_restore::{LIST_PATH, ListRequest, ListedFile, Listing};
 use cairn_types::name::BucketName;
 
-use super::Source;
+use super::BackupPath;
 use crate::cluster::labels;
 use crate::layout::{Layout, MenuItem};
 use crate::objects::{Folder, icon};
@@ -17,13 +17,13 @@ const PAGE_LEN: u32 = 100;
 #[template(path = "backups/browse.html")]
 struct BrowsePage<'a> {
     context: &'a Context,
-    source: Source,
+    source: BackupPath,
     listing: Result<Listing, PageError>,
 }
 
 /// Shows a failure within the page, where the person can go up or choose another point.
 pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
-    let mut source = Source::of(context);
+    let mut source = BackupPath::of(context);
     let listing = list(context, &source, context.query("after"), PAGE_LEN).await;
     let mut layout = Layout::new(MenuItem::Backups, text::backup::contents());
     match &listing {
@@ -40,7 +40,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
 
 pub(super) async fn list(
     context: &Context,
-    source: &Source,
+    source: &BackupPath,
     after: &str,
     limit: u32,
 ) -> Result<Listing, PageError> {
@@ -69,7 +69,7 @@ impl BrowsePage<'_> {
 
     /// Returns the label of the button that restores everything on the page, if there is such a button.
     fn restore_label(&self) -> Option<&'static str> {
-        let Source { bucket, path, .. } = &self.source;
+        let BackupPath { bucket, path, .. } = &self.source;
         if bucket.is_empty() || self.listing.is_err() {
             None
         } else if path.is_empty() {
@@ -88,7 +88,7 @@ impl BrowsePage<'_> {
             .collect()
     }
 
-    fn entry(&self, key: &str) -> Source {
+    fn entry(&self, key: &str) -> BackupPath {
         self.source.at(&self.source.bucket, key)
     }
 

@@ -3,7 +3,7 @@
 use askama::Template;
 use cairn_admin_api::backup::{POINTS_PATH, PointList, PointSummary, PointsRequest};
 
-use super::Source;
+use super::BackupPath;
 use crate::cluster::labels;
 use crate::layout::{Layout, MenuItem};
 use crate::{Command, Context, Link, PageError, Response, format, text, time_field};
@@ -16,7 +16,7 @@ const PAGE_LEN: usize = 20;
 pub(super) struct PointTable {
     pub(super) list: PointList,
     /// Part of the store that each point opens at.
-    source: Source,
+    source: BackupPath,
     now_ms: u64,
 }
 
@@ -55,7 +55,7 @@ impl PointTable {
         };
         Ok(Self {
             list: context.admin(POINTS_PATH, &request).await?,
-            source: Source::of(context),
+            source: BackupPath::of(context),
             now_ms: context.now().as_millis(),
         })
     }

@@ -5,7 +5,7 @@ use cairn_admin_api::partial_restore::{
     Action, Change, Plan, Position, Restore, STEP_PATH, Step, StepRequest, Totals,
 };
 
-use super::{Source, browse};
+use super::{BackupPath, browse};
 use crate::cluster::labels;
 use crate::layout::{Layout, MenuItem};
 use crate::response::redirect;
@@ -26,7 +26,7 @@ struct Options {
 #[template(path = "backups/restore_form.html")]
 struct FormPage<'a> {
     context: &'a Context,
-    source: Source,
+    source: BackupPath,
     options: Options,
     time_ms: u64,
 }
@@ -35,7 +35,7 @@ struct FormPage<'a> {
 #[template(path = "backups/restore.html")]
 struct RunPage<'a> {
     context: &'a Context,
-    source: Source,
+    source: BackupPath,
     options: Options,
     run: &'a Run,
     position: &'a Position,
@@ -53,7 +53,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
 
 /// Redirects the form to the preview. The hidden field of a GET could not carry every key unchanged.
 pub(super) fn submit(context: &Context) -> impl Future<Output = Result<Response, PageError>> {
-    let source = Source::of(context);
+    let source = BackupPath::of(context);
     let options = Options {
         to: new_name(context.field("to"), &source),
         overwrites: context.is_checked("overwrite"),
@@ -82,7 +82,7 @@ pub(super) async fn show_failure(context: &Context) -> Result<Response, PageErro
 
 /// Runs the first step, which only makes the plan. Its page starts the work.
 async fn start(context: &Context, is_dry_run: bool) -> Result<Response, PageError> {
-    let source = Source::of(context);
+    let source = BackupPath::of(context);
     let options = Options::of(context);
     let restore = Restore {
         point: source.requested_point(),
@@ -102,7 +102,7 @@ async fn start(context: &Context, is_dry_run: bool) -> Result<Response, PageErro
 }
 
 async fn render_form(context: &Context) -> Result<Response, PageError> {
-    let source = Source::of(context);
+    let source = BackupPath::of(context);
     let listing = browse::list(context, &source, "", 1).await?;
     let page = FormPage {
         context,
@@ -123,7 +123,7 @@ async fn render_run(
     let page = RunPage {
         context,
         // The changes use the point of the preview, even if a newer one is made meanwhile.
-        source: Source::of(context).in_point(position.plan.point),
+        source: BackupPath::of(context).in_point(position.plan.point),
         options: Options::of(context),
         run,
         position,
@@ -137,7 +137,7 @@ fn layout() -> Layout {
 }
 
 /// Returns the name in the form's field, unless it is empty or the name of the source.
-fn new_name(typed: &str, source: &Source) -> Option<String> {
+fn new_name(typed: &str, source: &BackupPath) -> Option<String> {
     let name = typed.trim();
     let name = name.strip_prefix("s3://").unwrap_or(name);
     let own = source.name();
@@ -153,7 +153,7 @@ impl Options {
         }
     }
 
-    fn link(&self, source: &Source, route: &'static str) -> Link {
+    fn link(&self, source: &BackupPath, route: &'static str) -> Link {
         source
             .link(route)
             .with_optional("to", self.to.as_ref())
@@ -314,7 +314,7 @@ mod tests {
 
     #[test]
     fn only_an_edited_name_is_a_new_one() {
-        let source = Source::default().at("docs", "a/b ");
+        let source = BackupPath::default().at("docs", "a/b ");
         for (typed, name) in [
             ("", None),
             ("docs/a/b ", None),

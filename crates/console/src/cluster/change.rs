@@ -90,8 +90,8 @@ async fn render(
     change: Change<'_>,
     checked: Option<String>,
 ) -> Result<Response, PageError> {
-    let (place, back) = origin(change.action);
-    let layout = Layout::new(place, change.action.label());
+    let (item, back) = origin(change.action);
+    let layout = Layout::new(item, change.action.label());
     let page = ChangePage {
         context,
         change,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use askama::Template;
 use cairn_admin::import::{PLAN_PATH, START_PATH, SURVEY_PATH};
 use cairn_import::control::{
-    Imports, Plan, PlanRequest, PlannedBucket, Source, StartRequest, SurveyRequest,
+    Imports, Plan, PlanRequest, PlannedBucket, SourceEndpoint, StartRequest, SurveyRequest,
 };
 use cairn_import::{Skip, Skips, Survey, Throttle};
 
@@ -40,7 +40,7 @@ pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
     let field = |name| context.field(name).trim().to_owned();
     let secrets = secrets(context).ok_or_else(|| PageError::invalid(words::no_secret()))?;
     let (secret_key, secret_token) = secrets.split_once('\n').unwrap_or((&secrets, ""));
-    let source = Source {
+    let source = SourceEndpoint {
         url: field("url"),
         region: field("region"),
         access_key: field("access-key"),
@@ -114,7 +114,7 @@ async fn plan(
 }
 
 /// Adds the findings about a bucket's objects page by page, and returns whether it has reached the end.
-async fn survey(context: &Context, source: &Source, planned: &mut PlannedBucket) -> bool {
+async fn survey(context: &Context, source: &SourceEndpoint, planned: &mut PlannedBucket) -> bool {
     let mut request = SurveyRequest {
         source: source.clone(),
         bucket: planned.bucket.clone(),

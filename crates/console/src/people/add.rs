@@ -29,7 +29,7 @@ struct AddPage<'a> {
 
 /// Kind of the new user, which follows from the form and from the person's rights.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Origin {
+enum NewUserKind {
     Iam,
     /// IAM user, added by a person who may not create keys.
     IamWithoutKey,
@@ -40,12 +40,12 @@ enum Origin {
 
 /// Whether the person may create users.
 pub(crate) async fn may_add(context: &Context) -> bool {
-    origin(context).await.is_ok()
+    user_kind(context).await.is_ok()
 }
 
 pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
-    let may_grant =
-        origin(context).await? != Origin::IamWithoutKey && may_grant_to_users(context).await;
+    let may_grant = user_kind(context).await? != NewUserKind::IamWithoutKey
+        && may_grant_to_users(context).await;
     let page = AddPage {
         context,
         may_grant,
@@ -57,30 +57,30 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
 }
 
 pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
-    let origin = match origin(context).await? {
+    let user_kind = match user_kind(context).await? {
         usual if !context.is_checked("standalone") => usual,
-        _ if context.is_operator() => Origin::Standalone,
+        _ if context.is_operator() => NewUserKind::Standalone,
         _ => return Err(PageError::denied()),
     };
     let user = Kind::User.named(context.field("name").trim());
     // A standalone user's name may have a tenant and other punctuation, which the admin API checks.
-    if origin != Origin::Standalone || user.name.is_empty() || user.name.contains(' ') {
+    if user_kind != NewUserKind::Standalone || user.name.is_empty() || user.name.contains(' ') {
         check_name(Kind::User, user.name)?;
     }
-    let secret = match (origin, typed_folder(context)?) {
-        (Origin::IamWithoutKey, Some(_)) => return Err(PageError::denied()),
-        (Origin::IamWithoutKey, None) => {
+    let secret = match (user_kind, typed_folder(context)?) {
+        (NewUserKind::IamWithoutKey, Some(_)) => return Err(PageError::denied()),
+        (NewUserKind::IamWithoutKey, None) => {
             let notice = text::people::did_create(user.name);
             let creation = user.call("iam:CreateUser");
             return creation.change(context, &user.page(), notice).await;
         }
-        (Origin::Iam, Some(folder)) => create_with_grant(context, user, &folder).await?,
-        (Origin::Iam, None) => create_in_iam(context, user).await?,
-        (Origin::Standalone, folder) => {
+        (NewUserKind::Iam, Some(folder)) => create_with_grant(context, user, &folder).await?,
+        (NewUserKind::Iam, None) => create_in_iam(context, user).await?,
+        (NewUserKind::Standalone, folder) => {
             let secret = create_standalone(context, user).await?;
             with_grant(context, secret, folder.as_ref()).await?
         }
-        (Origin::Minio, folder) => {
+        (NewUserKind::Minio, folder) => {
             let secret = create_in_minio(context, user).await?;
             with_grant(context, secret, folder.as_ref()).await?
         }
@@ -88,16 +88,16 @@ pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
     secret.show(context).await
 }
 
-async fn origin(context: &Context) -> Result<Origin, PageError> {
+async fn user_kind(context: &Context) -> Result<NewUserKind, PageError> {
     let any_user = Kind::User.arn(context, "*");
     let may_create = may(context, "iam:CreateUser", &any_user).await;
     let effect = ("iam:CreateUser", any_user.as_str());
     if may_create && may(context, "iam:CreateAccessKey", &any_user).await {
-        Ok(Origin::Iam)
+        Ok(NewUserKind::Iam)
     } else if context.may_call_minio(ADD_MINIO_USER, Some(effect)).await {
-        Ok(Origin::Minio)
+        Ok(NewUserKind::Minio)
     } else if may_create {
-        Ok(Origin::IamWithoutKey)
+        Ok(NewUserKind::IamWithoutKey)
     } else {
         Err(PageError::denied())
     }
@@ -110,7 +110,7 @@ fn typed_folder(context: &Context) -> Result<Option<BucketFolder>, PageError> {
     match (bucket, folder.trim()) {
         ("", "") => Ok(None),
         ("", _) => Err(PageError::invalid(text::add_person::folder_without_bucket())),
-        _ => grants::typed_place(bucket, folder, context.query("folder")).map(Some),
+        _ => grants::typed_location(bucket, folder, context.query("folder")).map(Some),
     }
 }
 

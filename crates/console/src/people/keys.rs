@@ -26,7 +26,7 @@ pub(super) struct Keys<'a> {
     context: &'a Context,
     holder: Entity<'a>,
     rows: Vec<Key>,
-    extent: Extent,
+    selection: KeySelection,
     may_create: bool,
     may_update: bool,
     may_delete: bool,
@@ -34,7 +34,7 @@ pub(super) struct Keys<'a> {
 
 /// Keys that a listing has.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Extent {
+enum KeySelection {
     All,
     /// All but the key that has the user's name, which MinIO's admin API leaves out.
     ServiceAccounts,
@@ -100,10 +100,10 @@ impl<'a> Keys<'a> {
         }
         let mut rows = Vec::new();
         let listing = call("iam:ListAccessKeys", holder.name);
-        let extent = if listing.needs_minio(context).await {
-            Extent::ServiceAccounts
+        let selection = if listing.needs_minio(context).await {
+            KeySelection::ServiceAccounts
         } else {
-            Extent::All
+            KeySelection::All
         };
         for key in listing
             .list(context)
@@ -129,7 +129,7 @@ impl<'a> Keys<'a> {
             context,
             holder,
             rows,
-            extent,
+            selection,
             may_create: may(context, "iam:CreateAccessKey", arn).await,
             may_update: may(context, "iam:UpdateAccessKey", arn).await,
             may_delete: may(context, "iam:DeleteAccessKey", arn).await,
@@ -139,13 +139,13 @@ impl<'a> Keys<'a> {
     /// Whether some keys are active, and the person may deactivate or delete all of them.
     pub(super) fn are_stoppable(&self) -> bool {
         (self.may_update || self.may_delete)
-            && self.extent == Extent::All
+            && self.selection == KeySelection::All
             && self.rows.iter().any(|key| key.is_active)
     }
 
     /// Whether there are keys, and none of them is active.
     pub(super) fn are_all_inactive(&self) -> bool {
-        self.extent == Extent::All
+        self.selection == KeySelection::All
             && !self.rows.is_empty()
             && self.rows.iter().all(|key| !key.is_active)
     }
@@ -165,7 +165,7 @@ impl<'a> Keys<'a> {
             context,
             holder: users::entity(user),
             rows: rows.collect(),
-            extent: Extent::All,
+            selection: KeySelection::All,
             may_create: true,
             may_update: false,
             may_delete: true,
@@ -196,7 +196,7 @@ impl<'a> Secret<'a> {
     }
 
     pub(super) async fn show(self, context: &Context) -> Result<Response, PageError> {
-        let place = if self.holder.name.is_empty() {
+        let item = if self.holder.name.is_empty() {
             MenuItem::MyKeys
         } else {
             MenuItem::People
@@ -226,7 +226,7 @@ impl<'a> Secret<'a> {
                 grant.is_none(),
             ),
         };
-        Layout::new(place, &title).render(context, &page).await
+        Layout::new(item, &title).render(context, &page).await
     }
 }
 

@@ -46,7 +46,7 @@ pub(super) struct Picker {
 }
 
 /// Relation between one identity and the entities of another kind.
-struct Source<'a> {
+struct RelationQuery<'a> {
     context: &'a Context,
     holder: Entity<'a>,
     arn: &'a str,
@@ -59,22 +59,22 @@ pub(super) async fn load(
     holder: Entity<'_>,
     arn: &str,
 ) -> Result<Vec<Relation>, PageError> {
-    let source = |other| Source {
+    let query = |other| RelationQuery {
         context,
         holder,
         arn,
         other,
     };
     let memberships = match holder.kind {
-        Kind::User => source(Kind::Group).memberships().await?,
-        Kind::Group => source(Kind::User).memberships().await?,
+        Kind::User => query(Kind::Group).memberships().await?,
+        Kind::Group => query(Kind::User).memberships().await?,
         Kind::Role | Kind::Policy => None,
     };
-    let policies = source(Kind::Policy).policies().await?;
+    let policies = query(Kind::Policy).policies().await?;
     Ok(policies.into_iter().chain(memberships).collect())
 }
 
-impl Source<'_> {
+impl RelationQuery<'_> {
     async fn memberships(&self) -> Result<Option<Relation>, PageError> {
         let (action, title, empty, label) = match self.other {
             Kind::Group => (

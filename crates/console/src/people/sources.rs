@@ -1,6 +1,6 @@
 //! Pages and forms for the people and the policies that a list of access names.
 
-use cairn_access_admin::grants::{Person, PersonKind, Source};
+use cairn_access_admin::grants::{AccessSource, Person, PersonKind};
 
 use super::kind::{Entity, Kind, action};
 use super::{may, relations};
@@ -21,15 +21,15 @@ pub(crate) async fn page_of(context: &Context, who: &Person) -> Option<Link> {
 pub(crate) async fn page_of_policy(
     context: &Context,
     who: &Person,
-    source: &Source,
+    source: &AccessSource,
 ) -> Option<Link> {
     let entity = entity(context, who)?;
     match source {
-        Source::ManagedPolicy { arn, .. } => {
+        AccessSource::ManagedPolicy { arn, .. } => {
             let may_open = may(context, "iam:GetPolicy", arn).await;
             may_open.then(|| Kind::Policy.named(arn).page())
         }
-        Source::InlinePolicy { name, group } => {
+        AccessSource::InlinePolicy { name, group } => {
             let holder = group
                 .as_ref()
                 .map_or(entity, |name| Kind::Group.named(name));
@@ -45,7 +45,7 @@ pub(crate) async fn page_of_policy(
 pub(crate) async fn removal_of_policy(
     context: &Context,
     who: &Person,
-    source: &Source,
+    source: &AccessSource,
 ) -> Option<Removal> {
     let holder = entity(context, who)?;
     let removal = |route, item: &str, question| Removal {
@@ -54,10 +54,10 @@ pub(crate) async fn removal_of_policy(
         question,
     };
     match source {
-        Source::InlinePolicy {
+        AccessSource::InlinePolicy {
             group: Some(group), ..
         }
-        | Source::ManagedPolicy {
+        | AccessSource::ManagedPolicy {
             group: Some(group), ..
         } => {
             let arn = Kind::Group.arn(context, group);
@@ -65,12 +65,12 @@ pub(crate) async fn removal_of_policy(
             let may_remove = may(context, "iam:RemoveUserFromGroup", &arn).await;
             may_remove.then(|| removal("remove-member", group, question))
         }
-        Source::InlinePolicy { name, .. } => {
+        AccessSource::InlinePolicy { name, .. } => {
             let question = text::access_list::confirm_delete(name, who);
             let may_delete = may(context, action!(holder.kind, "Delete", "Policy"), &who.arn).await;
             may_delete.then(|| removal("delete-inline-policy", name, question))
         }
-        Source::ManagedPolicy { arn, .. } => {
+        AccessSource::ManagedPolicy { arn, .. } => {
             let question = text::access_list::confirm_detach(Kind::Policy.named(arn).label(), who);
             let action = action!(holder.kind, "Detach", "Policy");
             let may_detach = relations::may_change_policy(context, action, &who.arn, arn).await;

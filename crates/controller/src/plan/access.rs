@@ -162,11 +162,11 @@ impl Plan<'_> {
             let message = format!("the administrator does not share the bucket {bucket} with this namespace; for a Bucket resource, write name in place of bucketName");
             Problem::new(Reason::BucketNotShared, message)
         })?;
-        let place = BucketFolder::new(&bucket, &reference.folder)
+        let location = BucketFolder::new(&bucket, &reference.folder)
             .map_err(|error| Problem::new(Reason::InvalidSpec, error.to_string()))?;
         Ok(BucketGrant {
             bucket,
-            folder: place.folder,
+            folder: location.folder,
             level: allowed.min(reference.access.unwrap_or(Level::Read)),
             owner,
         })

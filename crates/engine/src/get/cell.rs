@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use cairn_client::shards::{FrameCheck, FrameStream, ShardAddress, Slice};
+use cairn_client::shards::{FrameCheck, FrameStream, RequestedFrames, ShardAddress};
 use cairn_client::{ShardError, ShardErrorKind};
 use cairn_erasure::FRAME_LEN;
 use cairn_erasure::frame::verify_frames;
@@ -39,7 +39,7 @@ pub(super) async fn read_frames(
     let cell_len = location.geometry.cell_len(read.stripe);
     let expected = frames_len(cell_len, frames)
         .ok_or_else(|| malformed("the frames are not within the cell"))?;
-    let slice = Slice {
+    let slice = RequestedFrames {
         stripe: read.stripe,
         first_frame: frames.first,
         frame_count: frames.count,
@@ -91,7 +91,7 @@ async fn request(
     read: &StripeRead<'_>,
     index: usize,
     address: ShardAddress,
-    slice: Slice,
+    slice: RequestedFrames,
 ) -> Result<FrameStream, ShardError> {
     let shards = &engine.shards;
     let Purpose::Client(check) = read.purpose else {

@@ -6,7 +6,7 @@
 use std::sync::{Arc, OnceLock};
 
 use cairn_client::ShardClient;
-use cairn_client::shards::{FrameCheck, FrameStream, ShardAddress, Slice};
+use cairn_client::shards::{FrameCheck, FrameStream, RequestedFrames, ShardAddress};
 use cairn_runtime::Mutex;
 use cairn_types::id::DiskId;
 use futures::FutureExt;
@@ -23,7 +23,7 @@ pub(crate) struct JoinedReads {
 
 #[derive(Default)]
 struct JoinedShard {
-    slices: Vec<Slice>,
+    slices: Vec<RequestedFrames>,
     /// Request for all slices, which the first read that needs one of them sends.
     request: OnceLock<JoinedRequest>,
 }
@@ -50,7 +50,7 @@ impl JoinedReads {
             shard
                 .expect("a slice is in a data cell")
                 .slices
-                .push(Slice {
+                .push(RequestedFrames {
                     stripe: slice.stripe,
                     first_frame: slice.first_frame,
                     frame_count: slice.frame_count,
@@ -74,7 +74,7 @@ impl JoinedReads {
         client: &ShardClient,
         index: usize,
         address: ShardAddress,
-        slice: Slice,
+        slice: RequestedFrames,
         check: FrameCheck,
     ) -> Option<FrameStream> {
         let shard = self.shards.get(index)?;
@@ -104,7 +104,7 @@ impl std::fmt::Debug for JoinedReads {
 async fn read_each(
     client: ShardClient,
     address: ShardAddress,
-    slices: Vec<Slice>,
+    slices: Vec<RequestedFrames>,
     check: FrameCheck,
 ) -> Replies {
     let mut replies = Vec::new();

@@ -21,7 +21,7 @@ use sha2::{Digest, Sha256};
 use super::error::ActiveStorageError;
 use crate::api_error::ApiError;
 use crate::authenticate::{Authenticated, S3_SERVICE};
-use crate::origin::{Encryption, Origin};
+use crate::origin::{Encryption, RequestOrigin};
 use crate::request_body::RequestBody;
 use crate::{Gateway, document_body};
 
@@ -50,7 +50,7 @@ impl Gateway {
         &self,
         parts: &Parts,
         body: RequestBody,
-        origin: Origin,
+        origin: RequestOrigin,
     ) -> Result<(Authenticated, Bytes, Reservation), ActiveStorageError> {
         let sent_len = body.size_hint().exact();
         let receiving = document_body::receive(self, &self.documents, body, sent_len, BODY_LEN_MAX);
@@ -71,7 +71,7 @@ impl Gateway {
         &self,
         parts: &Parts,
         body: &Bytes,
-        origin: Origin,
+        origin: RequestOrigin,
     ) -> Result<Authenticated, ApiError> {
         if parts.uri.query().is_some_and(|query| !query.is_empty()) {
             return Err(S3Error::with_message(Code::AccessDenied, PRESIGNED_IS_REFUSED).into());
@@ -94,7 +94,7 @@ impl Gateway {
     }
 
     /// Rejects credentials that an eavesdropper could use for other objects, unless the settings allow them.
-    fn require_tls(&self, origin: Origin, problem: &str) -> Result<(), S3Error> {
+    fn require_tls(&self, origin: RequestOrigin, problem: &str) -> Result<(), S3Error> {
         let is_plain = origin.encryption == Encryption::Plain;
         if is_plain && !self.config.active_storage.allows_basic_without_tls {
             let message = format!("{problem} {TLS_REMEDIES}");

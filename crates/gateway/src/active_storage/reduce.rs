@@ -17,7 +17,7 @@ use crate::api_error::ApiError;
 use crate::authenticate::Authenticated;
 use crate::authorize::{BucketAccess, RequestCaller};
 use crate::cold_tier::check_readable;
-use crate::origin::Origin;
+use crate::origin::RequestOrigin;
 use crate::request_log::note;
 
 impl Gateway {
@@ -31,7 +31,7 @@ impl Gateway {
         (verified, signer): Authenticated,
         parts: &Parts,
         url: &ObjectUrl,
-        origin: Origin,
+        origin: RequestOrigin,
     ) -> Result<Arc<BucketAccess>, ApiError> {
         let route = &url.route;
         let compatibility = self.config.compatibility.for_client(&parts.headers);

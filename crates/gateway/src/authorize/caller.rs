@@ -23,7 +23,7 @@ use cairn_s3::body::PayloadForm;
 use cairn_s3::compatibility::Compatibility;
 use cairn_s3::operations::Operation;
 use cairn_s3::route::{RequestTarget, Route};
-use cairn_types::namespace::feed::{ChangeKind, Origin};
+use cairn_types::namespace::feed::{ChangeKind, ChangeOrigin};
 use cairn_types::time::Timestamp;
 use http::HeaderValue;
 use http::request::Parts;
@@ -222,9 +222,9 @@ impl RequestCaller {
     }
 
     /// Describes the request for the change feed.
-    pub(crate) fn origin(&self) -> Origin {
+    pub(crate) fn origin(&self) -> ChangeOrigin {
         let (id, operation) = self.request.unzip();
-        Origin {
+        ChangeOrigin {
             principal: self
                 .identity
                 .as_deref()

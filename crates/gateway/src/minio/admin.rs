@@ -23,7 +23,7 @@ use crate::api_error::{ApiError, catch_panic};
 use crate::authenticate::S3_SERVICE;
 use crate::authorize::context::environment_conditions;
 use crate::local_call::is_local;
-use crate::origin::Origin;
+use crate::origin::RequestOrigin;
 use crate::pipeline::{HOST_ID, UNKNOWN_OPERATION, add_common_headers, log_error, request_span};
 use crate::request_body::RequestBody;
 use crate::request_id::HttpRequestId;
@@ -96,7 +96,7 @@ impl Gateway {
         &self,
         parts: Parts,
         body: RequestBody,
-        origin: Origin,
+        origin: RequestOrigin,
     ) -> Response<ResponseBody> {
         let received_at = self.clock.monotonic();
         let request_id = HttpRequestId::new();
@@ -122,7 +122,7 @@ impl Gateway {
         &self,
         parts: &Parts,
         body: RequestBody,
-        origin: Origin,
+        origin: RequestOrigin,
         operation: &mut &'static str,
     ) -> Result<Response<ResponseBody>, AdminFailure> {
         // `mc` does not show the error of a trace. So the root gets one unless the setting forbids the API.

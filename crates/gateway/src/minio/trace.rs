@@ -14,7 +14,7 @@ use http::{HeaderMap, HeaderValue, Response};
 use tokio::time::{Instant, timeout};
 
 use crate::authorize::context::{RequestEnvironment, environment_conditions};
-use crate::origin::Origin;
+use crate::origin::RequestOrigin;
 use crate::recheck::DECISION_GRACE;
 use crate::response_body::ResponseBody;
 use crate::{Gateway, Identities};
@@ -29,7 +29,7 @@ struct OpenTrace {
     identities: Arc<Identities>,
     signer: Arc<Signer>,
     headers: HeaderMap,
-    origin: Origin,
+    origin: RequestOrigin,
     region: String,
     clock: SharedClock,
     draining_since: Arc<ArcSwapOption<Instant>>,
@@ -41,7 +41,7 @@ impl Gateway {
         &self,
         api: &Arc<AdminApi>,
         (action, signer): (&'static AdminAction, Arc<Signer>),
-        (headers, origin): (&HeaderMap, Origin),
+        (headers, origin): (&HeaderMap, RequestOrigin),
         pieces: BoxStream<'static, Bytes>,
     ) -> Response<ResponseBody> {
         let trace = OpenTrace {

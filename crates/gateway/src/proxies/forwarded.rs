@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use http::{HeaderMap, HeaderName};
 
 use super::TrustedProxies;
-use crate::origin::{Encryption, Origin};
+use crate::origin::{Encryption, RequestOrigin};
 
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
@@ -13,7 +13,11 @@ const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto")
 
 /// Returns the origin of a request that the trusted proxy `sender` has sent. Without the headers, the request
 /// is the proxy's own.
-pub(super) fn origin(sender: Origin, headers: &HeaderMap, proxies: &TrustedProxies) -> Origin {
+pub(super) fn origin(
+    sender: RequestOrigin,
+    headers: &HeaderMap,
+    proxies: &TrustedProxies,
+) -> RequestOrigin {
     let mut origin = sender;
     // Each proxy appends the address of its peer. Everything to the left of the first entry that is not a
     // trusted proxy comes from the client, so an invalid entry must end the search too.
@@ -71,13 +75,13 @@ mod tests {
 
     use super::*;
 
-    fn origin_with(name: &HeaderName, lines: &[&str], encryption: Encryption) -> Origin {
+    fn origin_with(name: &HeaderName, lines: &[&str], encryption: Encryption) -> RequestOrigin {
         let mut headers = HeaderMap::new();
         for line in lines {
             headers.append(name, HeaderValue::from_bytes(line.as_bytes()).unwrap());
         }
         let proxies = TrustedProxies::new(vec!["10.0.0.0/8".parse().unwrap()], false);
-        let sender = Origin::direct("10.0.0.1:1".parse().unwrap(), encryption);
+        let sender = RequestOrigin::direct("10.0.0.1:1".parse().unwrap(), encryption);
         origin(sender, &headers, &proxies)
     }
 

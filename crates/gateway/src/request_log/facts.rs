@@ -15,7 +15,7 @@ use cairn_types::time::Timestamp;
 use http::{HeaderMap, HeaderValue, Method, Request, Uri, Version, header};
 
 use crate::authorize::BucketAccess;
-use crate::origin::Origin;
+use crate::origin::RequestOrigin;
 use crate::pipeline::{HOST_ID, UNKNOWN_OPERATION};
 use crate::proxies::ConnectionSource;
 use crate::request_id::HttpRequestId;
@@ -32,7 +32,7 @@ pub(super) struct RequestFacts {
     /// Arrival of the latest bytes, on the monotonic clock.
     pub(super) last_received: Duration,
     /// `None` for requests that belong to no API, such as health checks.
-    pub(super) call: Option<(HttpRequestId, Origin)>,
+    pub(super) call: Option<(HttpRequestId, RequestOrigin)>,
     pub(super) operation: &'static str,
     pub(super) target: RequestTarget,
     pub(super) identity: Option<Arc<Identity>>,

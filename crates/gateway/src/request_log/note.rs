@@ -17,14 +17,14 @@ use super::CURRENT;
 use super::facts::RequestFacts;
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::authorize::BucketAccess;
-use crate::origin::Origin;
+use crate::origin::RequestOrigin;
 use crate::request_id::HttpRequestId;
 
 /// Maximum logged length of a value from a request's body, in bytes.
 const VALUE_LEN_MAX: usize = 1024;
 
 /// Notes the API that serves the request.
-pub(crate) fn call(api: &'static str, request_id: HttpRequestId, origin: Origin) {
+pub(crate) fn call(api: &'static str, request_id: HttpRequestId, origin: RequestOrigin) {
     update(|facts| (facts.record.api, facts.call) = (api, Some((request_id, origin))));
 }
 

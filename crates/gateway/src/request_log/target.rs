@@ -249,9 +249,9 @@ impl<'a> LogTarget<'a> {
             bucket: self.entry.bucket,
             settings: self.rules.epoch(),
         };
-        let origin = feed::Origin {
+        let origin = feed::ChangeOrigin {
             principal: Group::LOG_DELIVERY_SERVICE.to_owned(),
-            ..feed::Origin::default()
+            ..feed::ChangeOrigin::default()
         };
         let engine = self
             .gateway

@@ -4,7 +4,7 @@ use cairn_types::namespace::data::Counters;
 use serde::{Deserialize, Serialize};
 
 use crate::counts::Listed;
-use crate::secret::Source;
+use crate::secret::SourceEndpoint;
 use crate::{
     HeldRemoval, Job, Pass, Phase, Problem, Progress, Proofs, Skips, SourceCount, Survey, Tally,
     Throttle,
@@ -15,7 +15,7 @@ use crate::{
 #[serde(deny_unknown_fields)]
 pub struct PlanRequest {
     /// Server that has the buckets.
-    pub source: Source,
+    pub source: SourceEndpoint,
     /// Names of the buckets; empty for all of the source.
     pub buckets: Vec<String>,
 }
@@ -79,7 +79,7 @@ impl PlannedBucket {
 #[serde(deny_unknown_fields)]
 pub struct SurveyRequest {
     /// Server that has the bucket.
-    pub source: Source,
+    pub source: SourceEndpoint,
     /// Name at the source.
     pub bucket: String,
     /// Field `next` of the previous page; empty for the first one.
@@ -93,7 +93,7 @@ pub struct SurveyRequest {
 #[serde(deny_unknown_fields)]
 pub struct StartRequest {
     /// Server that has the buckets.
-    pub source: Source,
+    pub source: SourceEndpoint,
     /// Names of the buckets; empty for all of the source.
     pub buckets: Vec<String>,
     /// Limits for the passes.

@@ -21,7 +21,7 @@ pub(super) const FILE_TIMEOUT: Duration = Duration::from_secs(10);
 const SPIN_UP_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Lock for each directory that is held during an access, so that a directory that hangs blocks only one thread.
-pub(super) type Turns = BTreeMap<PathBuf, Arc<Mutex<()>>>;
+pub(super) type AccessLocks = BTreeMap<PathBuf, Arc<Mutex<()>>>;
 
 impl Directories {
     /// Updates the presence of the directories by their labels and rosters. Returns those that have come back.
@@ -60,8 +60,8 @@ impl Directories {
 
     /// Whether an access to a directory has timed out, and has still not ended.
     pub(crate) fn hangs(&self, directory: &Directory) -> bool {
-        let turn = self.turns.get(&directory.path);
-        turn.is_some_and(|turn| turn.try_lock().is_err())
+        let lock = self.locks.get(&directory.path);
+        lock.is_some_and(|lock| lock.try_lock().is_err())
     }
 
     /// Writes to all present directories at the same time, and waits until their disks have responded.
@@ -92,11 +92,11 @@ impl Directories {
             .iter()
             .filter(|one| is_selected(one))
         {
-            let turn = Arc::clone(self.turns.entry(directory.path.clone()).or_default());
+            let lock = Arc::clone(self.locks.entry(directory.path.clone()).or_default());
             let directory = directory.clone();
             let work = work.clone();
             let job = threads::spawn_blocking(move || {
-                let _turn = turn.try_lock().ok()?;
+                let _guard = lock.try_lock().ok()?;
                 work(&directory).map(|result| (directory.path, result))
             });
             jobs.push(tokio::time::timeout(timeout, job));

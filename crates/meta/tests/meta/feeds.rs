@@ -14,7 +14,7 @@ use cairn_types::id::{GroupId, Order, VersionId};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::FEED_VERSION;
 use cairn_types::namespace::feed::{
-    ConsumerId, ConsumerKind, ConsumerPage, Origin, Payload, Progress, Subscription,
+    ChangeOrigin, ConsumerId, ConsumerKind, ConsumerPage, Payload, Progress, Subscription,
 };
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::replication::{CopyState, RecordedCopy, ReplicatedChange};
@@ -145,9 +145,9 @@ async fn refresh_reads_idle_consumers_only_after_a_change_in_their_group() {
 #[tokio::test(flavor = "multi_thread")]
 async fn consumer_reads_origins_and_loses_against_a_rival() {
     let mut test = Watched::start().await;
-    let origin = Origin {
+    let origin = ChangeOrigin {
         principal: "alice".to_owned(),
-        ..Origin::default()
+        ..ChangeOrigin::default()
     };
     test.objects = test.objects.with_origin(Arc::new(origin.clone()));
     test.insert(1).await;

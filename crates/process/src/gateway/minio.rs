@@ -10,7 +10,7 @@ use std::time::Duration;
 use cairn_admin::trace::Tracer;
 use cairn_admin_api::status::{ClusterStatus, DiskStatus, NodeState};
 use cairn_config::event_target::TargetSettings;
-use cairn_config::{StartFiles, Switch};
+use cairn_config::{StartFiles, Toggle};
 use cairn_minio::admin::{AdminApi, Servers};
 use cairn_request_log::Recorder;
 use cairn_runtime::{SharedClock, threads};
@@ -62,9 +62,9 @@ impl Servers for Process {
 /// Creates the API; `None` if the setting turns it off.
 pub(crate) fn api(parts: &GatewayParts<'_>, recorder: Recorder) -> Option<AdminApi> {
     let is_always_on = match parts.config.s3.minio_api {
-        Switch::Off => return None,
-        Switch::Auto => parts.config.mode().serves_minio_api_by_default(),
-        Switch::On => true,
+        Toggle::Off => return None,
+        Toggle::Auto => parts.config.mode().serves_minio_api_by_default(),
+        Toggle::On => true,
     };
     let clock = Arc::clone(&parts.context.clock);
     let address = parts.s3_url.rsplit("://").next().unwrap_or_default();

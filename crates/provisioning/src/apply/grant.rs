@@ -19,8 +19,8 @@ pub(super) async fn check(
     directory: &Directory,
     principals: &Principals,
 ) -> Result<(), ProvisionError> {
-    let place = spec.place().map_err(ChangeError::from)?;
-    let owner = future_owner(admin, &place.bucket, entries)
+    let location = spec.location().map_err(ChangeError::from)?;
+    let owner = future_owner(admin, &location.bucket, entries)
         .await?
         .ok_or_else(|| {
             Conflict::of(
@@ -63,14 +63,22 @@ pub(super) async fn apply(
     admin: &AccessAdmin,
     spec: &GrantSpec,
 ) -> Result<UserChangeResult, ChangeError> {
-    let place = spec.place()?;
-    let storing = admin
-        .grants
-        .store(&Operator, &spec.user, &place, spec.level, Creation::Never);
+    let location = spec.location()?;
+    let storing = admin.grants.store(
+        &Operator,
+        &spec.user,
+        &location,
+        spec.level,
+        Creation::Never,
+    );
     let change = storing.await?;
-    admin.grants.set_provisioned(&change.who, &place, true);
+    admin.grants.set_provisioned(&change.who, &location, true);
     let already = if change.is_changed { "" } else { " already" };
-    let text = format!("{} may{already} {} {place}", change.who, spec.level.verbs());
+    let text = format!(
+        "{} may{already} {} {location}",
+        change.who,
+        spec.level.verbs()
+    );
     Ok(UserChangeResult::new(&spec.user, change.is_changed, text))
 }
 
@@ -79,21 +87,21 @@ pub(super) async fn remove(
     admin: &AccessAdmin,
     spec: &GrantSpec,
 ) -> Result<UserChangeResult, ChangeError> {
-    let place = spec.place()?;
-    let scope = Scope::Exactly(place.clone());
+    let location = spec.location()?;
+    let scope = Scope::Exactly(location.clone());
     let is_changed = match admin.grants.remove(&Operator, &spec.user, &scope).await {
         // A user who does not exist has no grant.
         Err(GrantError::Invalid { .. }) => false,
         result => {
             let (who, removed) = result?;
-            admin.grants.set_provisioned(&who, &place, false);
+            admin.grants.set_provisioned(&who, &location, false);
             !removed.is_empty()
         }
     };
     let text = if is_changed {
-        format!("revoked the grant of {} for {place}", spec.user)
+        format!("revoked the grant of {} for {location}", spec.user)
     } else {
-        format!("{} has no grant for {place}", spec.user)
+        format!("{} has no grant for {location}", spec.user)
     };
     Ok(UserChangeResult::new(&spec.user, is_changed, text))
 }

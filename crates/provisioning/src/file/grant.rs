@@ -24,7 +24,7 @@ pub(super) fn read(fields: &Fields<'_>) -> Result<Declaration, Mistake> {
             .to_owned(),
         level: level.unwrap_or(Level::Read),
     };
-    let place = spec.place().map_err(|error| {
+    let location = spec.location().map_err(|error| {
         let is_of_folder = matches!(
             error,
             GrantError::Invalid {
@@ -37,7 +37,7 @@ pub(super) fn read(fields: &Fields<'_>) -> Result<Declaration, Mistake> {
             error.to_string(),
         )
     })?;
-    spec.folder = place.folder;
+    spec.folder = location.folder;
     Ok(match fields.optional("absent", Field::boolean)? {
         Some(true) => Declaration::AbsentGrant(spec),
         _ => Declaration::Grant(spec),

@@ -10,10 +10,10 @@ use cairn_identity::{DEFAULT_ACCOUNT, Directory, PolicyHolder, Role, StoredGrant
 use cairn_types::namespace::root::BucketEntry;
 use futures::future::{BoxFuture, try_join_all};
 
-use super::mark::{Manager, label_of};
 use super::model::{
     BucketGrant, HeldBucket, HeldKey, HeldPrincipal, Inventory, InventoryRequest, Owner, TokenTrust,
 };
+use super::ownership::{Manager, label_of};
 
 /// Maximum number of buckets that are read at the same time.
 const CONCURRENCY: usize = 16;

@@ -4,8 +4,8 @@ use cairn_access_admin::AccessAdmin;
 use cairn_access_admin::users::{Subject, UserSpec, parse_id};
 use cairn_admin_api::ChangeError;
 
-use super::mark::{Manager, manager_of_owner};
 use super::model::{Outcome, Owner};
+use super::ownership::{Manager, manager_of_owner};
 use crate::apply;
 use crate::conflict::ProvisionError;
 use crate::declaration::Declaration;

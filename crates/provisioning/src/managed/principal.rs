@@ -1,4 +1,4 @@
-//! Changes of a manager's users and roles. One write stores the mark, the grants and the keys.
+//! Changes of a manager's users and roles. One write stores the manager's tags, the grants and the keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +10,8 @@ use cairn_identity::{
     DEFAULT_ACCOUNT, KeyTerms, Kind, Limits, PolicyHolder, Role, StoredGrant, Transaction, User,
 };
 
-use super::mark::{Manager, manager_of_principal};
 use super::model::{Applied, BucketGrant, Login, Outcome, PrincipalSpec, SecretText, TokenTrust};
+use super::ownership::{Manager, manager_of_principal};
 
 const LABEL_LEN_MAX: usize = 256;
 
@@ -22,7 +22,7 @@ const SESSION_SECONDS: u32 = 3_600;
 struct DesiredPrincipal<'a> {
     manager: Manager<'a>,
     spec: &'a PrincipalSpec,
-    /// Grants in the order of their places.
+    /// Grants in the order of their folders.
     grants: Vec<StoredGrant>,
     missing_buckets: BTreeSet<String>,
 }
@@ -66,7 +66,7 @@ impl<'a> DesiredPrincipal<'a> {
     ) -> Result<Self, ChangeError> {
         check(spec)?;
         let root_id = admin.buckets.options().root_id.as_str();
-        let mut places = BTreeMap::new();
+        let mut by_folder = BTreeMap::new();
         let mut missing_buckets = BTreeSet::new();
         for BucketGrant {
             bucket,
@@ -75,22 +75,22 @@ impl<'a> DesiredPrincipal<'a> {
             owner,
         } in &spec.grants
         {
-            let place = BucketFolder::new(bucket, folder)?;
+            let location = BucketFolder::new(bucket, folder)?;
             let expected = if owner == ROOT_NAME {
                 root_id
             } else {
                 owner.as_str()
             };
-            let found = admin.grants.find_bucket(&place.bucket).await?;
+            let found = admin.grants.find_bucket(&location.bucket).await?;
             let Some(entry) = found.filter(|entry| entry.owner == expected) else {
                 missing_buckets.insert(bucket.clone());
                 continue;
             };
-            let key = (bucket.clone(), place.folder.clone());
-            let grant = places.entry(key).or_insert_with(|| StoredGrant {
+            let key = (bucket.clone(), location.folder.clone());
+            let grant = by_folder.entry(key).or_insert_with(|| StoredGrant {
                 bucket: bucket.clone(),
                 bucket_id: entry.bucket.get(),
-                folder: place.folder.clone(),
+                folder: location.folder.clone(),
                 may_write: false,
                 owner: None,
             });
@@ -99,7 +99,7 @@ impl<'a> DesiredPrincipal<'a> {
         Ok(Self {
             manager,
             spec,
-            grants: places.into_values().collect(),
+            grants: by_folder.into_values().collect(),
             missing_buckets,
         })
     }
@@ -174,8 +174,8 @@ impl<'a> DesiredPrincipal<'a> {
         changing.await
     }
 
-    /// Returns the stored or a new record, with the mark, and with no rights but the grants. A permissions boundary
-    /// stays, because it gives none.
+    /// Returns the stored or a new record, with the manager's tags, and with no rights but the grants. A permissions
+    /// boundary stays, because it gives none.
     ///
     /// # Errors
     /// The name is not this manager's. The error is the manager that has it, if any.
@@ -189,7 +189,7 @@ impl<'a> DesiredPrincipal<'a> {
             Some(stored) if self.manager.has_principal(stored.entity()) => stored.clone(),
             Some(stored) => return Err(manager_of_principal(stored.entity())),
         };
-        self.manager.mark(record.entity_mut(), &self.spec.label);
+        self.manager.tag(record.entity_mut(), &self.spec.label);
         let permissions = record.permissions_mut();
         permissions.set_inline(&BTreeMap::new());
         permissions.attached.clear();

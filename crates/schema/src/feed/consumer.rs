@@ -2,7 +2,7 @@
 
 use cairn_types::id::BucketId;
 use cairn_types::namespace::feed::{
-    Consumer, ConsumerId, ConsumerKind, Failure, Period, Position, Progress, Subscription,
+    Consumer, ConsumerId, ConsumerKind, ConsumerPeriod, Failure, Position, Progress, Subscription,
 };
 use cairn_types::time::Timestamp;
 
@@ -53,8 +53,8 @@ impl TryFrom<proto::Subscription> for Subscription {
     }
 }
 
-impl From<&Period> for proto::ConsumerPeriod {
-    fn from(period: &Period) -> Self {
+impl From<&ConsumerPeriod> for proto::ConsumerPeriod {
+    fn from(period: &ConsumerPeriod) -> Self {
         Self {
             after: period.after,
             rules: period.rules.clone(),
@@ -62,7 +62,7 @@ impl From<&Period> for proto::ConsumerPeriod {
     }
 }
 
-impl From<proto::ConsumerPeriod> for Period {
+impl From<proto::ConsumerPeriod> for ConsumerPeriod {
     fn from(proto::ConsumerPeriod { after, rules }: proto::ConsumerPeriod) -> Self {
         Self { after, rules }
     }

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use cairn_types::namespace::feed::{Change, ChangeKind, Entry, Origin, Payload, Position};
+use cairn_types::namespace::feed::{Change, ChangeKind, ChangeOrigin, Entry, Payload, Position};
 use cairn_types::time::Timestamp;
 
 use crate::field::{DecodeError, Field, encode_all};
@@ -89,8 +89,8 @@ impl TryFrom<proto::ChangeKind> for ChangeKind {
     }
 }
 
-impl From<&Origin> for proto::ChangeOrigin {
-    fn from(origin: &Origin) -> Self {
+impl From<&ChangeOrigin> for proto::ChangeOrigin {
+    fn from(origin: &ChangeOrigin) -> Self {
         Self {
             principal: origin.principal.clone(),
             source_ip: match origin.source_ip {
@@ -105,7 +105,7 @@ impl From<&Origin> for proto::ChangeOrigin {
     }
 }
 
-impl TryFrom<proto::ChangeOrigin> for Origin {
+impl TryFrom<proto::ChangeOrigin> for ChangeOrigin {
     type Error = DecodeError;
 
     fn try_from(message: proto::ChangeOrigin) -> Result<Self, DecodeError> {

@@ -8,8 +8,8 @@ use cairn_types::id::{Order, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::DataMutation;
 use cairn_types::namespace::data::{
-    Hold, Rename, RenameTarget, RenameToken, SharedCopy, SharedKey, SharedPart, Sharers,
-    SharingMutation, Slice, WriteCondition,
+    Rename, RenameTarget, RenameToken, SharedCopy, SharedKey, SharedPart, Sharers, SharingMutation,
+    Slice, SourceHold, WriteCondition,
 };
 use cairn_types::object::ObjectHeaders;
 use cairn_types::settings::ObjectSettings;
@@ -41,7 +41,7 @@ pub(super) fn fixtures() -> [(&'static str, DataMutation); 6] {
             sealed: Bytes::from_static(b"key"),
         }),
     };
-    let hold = Hold {
+    let hold = SourceHold {
         upload: upload(),
         from: to.clone(),
         source,

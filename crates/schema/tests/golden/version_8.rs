@@ -8,8 +8,8 @@ use cairn_types::id::{Epoch, Order, VersionId};
 use cairn_types::lock::{LegalHold, ObjectLock, Retention, RetentionMode};
 use cairn_types::namespace::data::WriteCondition;
 use cairn_types::namespace::feed::{
-    Change, ChangeKind, ConsumerId, ConsumerKind, Failure, FeedId, FeedLimits, FeedMutation,
-    Origin, Payload, Position, Progress, Stream, Subscription,
+    Change, ChangeKind, ChangeOrigin, ConsumerId, ConsumerKind, Failure, FeedId, FeedLimits,
+    FeedMutation, Payload, Position, Progress, Stream, Subscription,
 };
 use cairn_types::namespace::{DataMutation, FEED_VERSION, Mutation};
 use cairn_types::object::{Content, NewObject, NewUpload, ObjectHeaders};
@@ -51,8 +51,8 @@ pub(super) fn fixtures() -> impl Iterator<Item = (&'static str, Mutation)> {
     all.map(|(name, mutation)| (name, Mutation::Data(mutation)))
 }
 
-pub(super) fn origin() -> Origin {
-    Origin {
+pub(super) fn origin() -> ChangeOrigin {
+    ChangeOrigin {
         principal: "alice".to_owned(),
         source_ip: Some([192, 0, 2, 1].into()),
         request_id: "request".to_owned(),

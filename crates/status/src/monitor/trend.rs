@@ -11,14 +11,14 @@ const GROWTH_WINDOW_MS: u64 = 28 * DAY_MS;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trend {
     /// Stored samples and the present value, oldest first.
-    pub points: Vec<Point>,
+    pub points: Vec<TrendValue>,
     /// `None` until the points of the last four weeks span a day.
     pub forecast: Option<Forecast>,
 }
 
 /// Value at one time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Point {
+pub struct TrendValue {
     /// Milliseconds since 1970.
     pub time_ms: u64,
     /// Number of bytes or objects.
@@ -37,8 +37,8 @@ pub struct Forecast {
 impl Trend {
     /// Creates a trend from times with their values, oldest first. Unknown values are left out.
     pub fn new(values: impl Iterator<Item = (u64, Option<u64>)>, limit: Option<u64>) -> Self {
-        let points: Vec<Point> = values
-            .filter_map(|(time_ms, value)| value.map(|value| Point { time_ms, value }))
+        let points: Vec<TrendValue> = values
+            .filter_map(|(time_ms, value)| value.map(|value| TrendValue { time_ms, value }))
             .collect();
         Self {
             forecast: forecast(&points, limit),
@@ -48,9 +48,9 @@ impl Trend {
 }
 
 /// Uses only the ends of the window: a fit to all points would overrate the last day, which has the most samples.
-fn forecast(points: &[Point], limit: Option<u64>) -> Option<Forecast> {
+fn forecast(points: &[TrendValue], limit: Option<u64>) -> Option<Forecast> {
     let last = points.last()?;
-    let age_ms = |point: &Point| last.time_ms.saturating_sub(point.time_ms);
+    let age_ms = |point: &TrendValue| last.time_ms.saturating_sub(point.time_ms);
     let first = points
         .iter()
         .find(|point| age_ms(point) <= GROWTH_WINDOW_MS)?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::shards::{CellRange, ShardAddress, Slice};
+use cairn_client::shards::{CellRange, RequestedFrames, ShardAddress};
 use cairn_erasure::frame::verify_frames;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -114,7 +114,7 @@ impl Compute {
         let (slice, wanted) = frames_of(range.stripe, range.start..range.start + range.len);
         let stripe = slice.stripe;
         let first_frame = slice.first_frame;
-        let slice = Slice {
+        let slice = RequestedFrames {
             stripe,
             first_frame,
             frame_count: slice.frame_count,

@@ -291,7 +291,7 @@ async fn call_that_waits_for_the_processor_stays_alive_blocks_no_read_and_can_be
         // Longer than the client waits for a silent node.
         let (reply, ()) = tokio::join!(tokio::time::timeout(Duration::from_secs(2), call), async {
             soon("the call has memory", async || cluster.memory_used() > 0).await;
-            let slice = cairn_client::shards::Slice {
+            let slice = cairn_client::shards::RequestedFrames {
                 stripe: 0,
                 first_frame: 0,
                 frame_count: 1,

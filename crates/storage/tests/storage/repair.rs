@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_client::shards::{
-    FrameCheck, Rebuild, Rebuilt, RootedShard, ShardAddress, ShardSummary, Slice,
+    FrameCheck, Rebuild, Rebuilt, RequestedFrames, RootedShard, ShardAddress, ShardSummary,
 };
 use cairn_client::{ShardClient, ShardError, ShardErrorKind};
 use cairn_erasure::{Geometry, codec};
@@ -184,7 +184,7 @@ impl Cluster {
     }
 
     async fn read(&self, disk: u8, shard: &TestShard, stripe: u32) -> Result<Bytes, ShardError> {
-        let slices = [Slice {
+        let slices = [RequestedFrames {
             stripe,
             first_frame: 0,
             frame_count: 0,
@@ -526,7 +526,7 @@ async fn only_a_disk_that_clients_use_demands_pauses() {
         blob: blob(1),
         shard: 0,
     };
-    let slice = Slice {
+    let slice = RequestedFrames {
         stripe: 0,
         first_frame: 0,
         frame_count: 0,

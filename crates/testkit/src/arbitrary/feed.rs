@@ -4,9 +4,9 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use cairn_types::namespace::feed::{
-    Batch, Change, ChangeKind, Consumer, ConsumerId, ConsumerKind, ConsumerPage, Entry, Failure,
-    FeedId, FeedLimits, FeedMutation, FeedPage, FeedQuery, FeedView, Origin, Payload, Period,
-    Position, Progress, Stream, Subscription,
+    Batch, Change, ChangeKind, ChangeOrigin, Consumer, ConsumerId, ConsumerKind, ConsumerPage,
+    ConsumerPeriod, Entry, Failure, FeedId, FeedLimits, FeedMutation, FeedPage, FeedQuery,
+    FeedView, Payload, Position, Progress, Stream, Subscription,
 };
 use proptest::collection::vec;
 use proptest::option;
@@ -102,8 +102,8 @@ prop_compose! {
         [principal, request_id, host_id] in [text(), text(), text()],
         source_ip in any::<Option<IpAddr>>(),
         created_by in option::of(change_kind()),
-    ) -> Origin {
-        Origin { principal, source_ip, request_id, host_id, created_by }
+    ) -> ChangeOrigin {
+        ChangeOrigin { principal, source_ip, request_id, host_id, created_by }
     }
 }
 
@@ -162,8 +162,8 @@ prop_compose! {
 }
 
 fn batch() -> impl Strategy<Value = Batch> {
-    let period =
-        (any::<u64>(), option::of(bytes())).prop_map(|(after, rules)| Period { after, rules });
+    let period = (any::<u64>(), option::of(bytes()))
+        .prop_map(|(after, rules)| ConsumerPeriod { after, rules });
     (consumer(), vec(period, 1..3), entries()).prop_map(|(consumer, periods, entries)| Batch {
         consumer,
         periods,

@@ -82,8 +82,8 @@ pub fn maintenance_mutation() -> BoxedStrategy<MaintenanceMutation> {
             .prop_map(|(total, voters)| Change::AddDataGroups { total, voters }),
         any::<u16>().prop_map(|total| Change::OpenDataGroups { total }),
         vec((placement_group_id(), any::<bool>()), 0..3).prop_map(|marks| {
-            let mark = |(group, is_filled)| Change::SetFilled { group, is_filled };
-            Change::Batch(marks.into_iter().map(mark).collect())
+            let flag = |(group, is_filled)| Change::SetFilled { group, is_filled };
+            Change::Batch(marks.into_iter().map(flag).collect())
         }),
         member().prop_map(|(group, epoch, _)| Change::AdvanceGroupEpoch { group, epoch }),
         work_record().prop_map(|WorkRecord { name, value }| Change::PutWorkRecord { name, value }),

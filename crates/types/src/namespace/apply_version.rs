@@ -57,7 +57,7 @@ use crate::version::NamedVersion;
 /// - locks that protect the copies of an import from that import
 /// - versions that keep their id or their ETag from a backup
 /// - the directories and devices of disks
-/// - the mark of objects that were uploaded without a signature
+/// - the flag of objects that were uploaded without a signature
 /// - bucket policies that grant actions which only MinIO has there
 /// - the proofs of imported versions
 /// - parts that are copied by reference, and slices

@@ -20,8 +20,8 @@ pub use mutation::{
 };
 pub use query::{DataQuery, ListObjects, ListUploads, ListVersions, RequestedBytes};
 pub use sharing::{
-    HELD_PART_OFFSET, HeldSource, Hold, MAX_SHARERS, Rename, RenameTarget, RenameToken, SharedCopy,
-    SharedKey, SharedPart, Sharers, SharingMutation, Slice,
+    HELD_PART_OFFSET, HeldSource, MAX_SHARERS, Rename, RenameTarget, RenameToken, SharedCopy,
+    SharedKey, SharedPart, Sharers, SharingMutation, Slice, SourceHold,
 };
 pub use view::{
     BlobEntry, BlobHolder, BlobSharer, ClockStep, Counters, DataView, FreedBlob, GroupStatus,

@@ -69,7 +69,7 @@ impl Default for FeedLimits {
 
 /// Request that caused a change.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Origin {
+pub struct ChangeOrigin {
     /// Id of the caller; empty if it is anonymous.
     pub principal: String,
     /// Address of the client.
@@ -150,7 +150,7 @@ pub struct Change {
     /// Whether the change arrived by replication. Such a change is not replicated again.
     pub is_replicated: bool,
     /// Request that caused it; `None` for the cluster's own actions.
-    pub origin: Option<Origin>,
+    pub origin: Option<ChangeOrigin>,
     /// State of the version's copies; only for `Delete` and `ReplicationFailed`.
     pub copies: Vec<crate::replication::CopyState>,
 }
@@ -240,7 +240,7 @@ pub struct Subscription {
 
 /// Rules of a consumer for a part of its feed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Period {
+pub struct ConsumerPeriod {
     /// The rules hold for the entries with a higher sequence number, up to the next period. Those of the first
     /// period also hold for earlier entries, which are replayed.
     pub after: u64,
@@ -396,7 +396,7 @@ pub struct Batch {
     /// Cursor and backlog at the time of the read.
     pub consumer: Consumer,
     /// Its periods, oldest first; at least one. Replication has only the newest.
-    pub periods: Vec<Period>,
+    pub periods: Vec<ConsumerPeriod>,
     /// Entries after its cursor, up to its head.
     pub entries: Vec<Entry>,
 }

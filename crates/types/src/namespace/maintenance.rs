@@ -78,11 +78,11 @@ pub enum MaintenanceMutation {
         /// Epoch of the topology in which the caller has chosen the groups.
         topology_epoch: Epoch,
     },
-    /// Sets or clears the mark of a filled placement group. The group keeps its epoch, and still accepts writes.
+    /// Sets or clears the flag of a filled placement group. The group keeps its epoch, and still accepts writes.
     SetFilled {
         /// Placement group to change.
         group: PlacementGroupId,
-        /// New value of the mark.
+        /// New value of the flag.
         is_filled: bool,
     },
     /// Applies up to [`MAX_BATCH_LEN`] of `SetDiskHealth`, `OpenMove`, `CloseMove` and `SetFilled` in order, with

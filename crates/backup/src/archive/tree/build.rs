@@ -7,7 +7,7 @@ use ring::digest::{SHA256, digest};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Row, encode_row};
-use crate::archive::layout::{ItemPlace, Tree};
+use crate::archive::layout::{ItemPosition, Tree};
 use crate::archive::volume::Writer;
 use crate::archive::{Archive, StoredItems, blocking};
 use crate::error::Error;
@@ -51,7 +51,7 @@ struct Node {
 
 /// Result of looking a node up.
 enum Presence {
-    Stored(ItemPlace),
+    Stored(ItemPosition),
     Lacking { name: String, content: Bytes },
 }
 
@@ -88,8 +88,8 @@ impl<'a> TreeWriter<'a> {
                 return Ok(Tree { root, height });
             }
             if last.row_count > 0 {
-                let places = self.store(height, vec![last]).await?;
-                self.add_at(height + 1, parent_rows(places)).await?;
+                let positions = self.store(height, vec![last]).await?;
+                self.add_at(height + 1, parent_rows(positions)).await?;
             }
             height += 1;
         }
@@ -144,12 +144,12 @@ impl<'a> TreeWriter<'a> {
         ended
     }
 
-    /// Sends the nodes that the archive lacks. Returns the first key and the place of each node.
+    /// Sends the nodes that the archive lacks. Returns the first key and the position of each node.
     async fn store(
         &mut self,
         height: usize,
         nodes: Vec<Node>,
-    ) -> Result<Vec<(Bytes, ItemPlace)>, Error> {
+    ) -> Result<Vec<(Bytes, ItemPosition)>, Error> {
         let stored = self.stored.clone();
         let look_up_all = move || {
             let found = |node: Node| Ok((node.first_key, look_up(&stored, &node.rows)?));
@@ -161,20 +161,20 @@ impl<'a> TreeWriter<'a> {
         } else {
             &mut self.long_nodes
         };
-        let mut places = Vec::new();
+        let mut positions = Vec::new();
         for (first_key, presence) in blocking(look_up_all).await?? {
-            let place = match presence {
-                Presence::Stored(place) => place,
+            let position = match presence {
+                Presence::Stored(position) => position,
                 Presence::Lacking { name, content } => {
                     writer.append(content).await?;
                     writer.end_item(name).await?
                 }
             };
-            *self.needed.entry(place.volume.clone()).or_default() += place.len;
-            places.push((first_key, place));
+            *self.needed.entry(position.volume.clone()).or_default() += position.len;
+            positions.push((first_key, position));
         }
         self.stored.add(writer.take_finished()).await?;
-        Ok(places)
+        Ok(positions)
     }
 
     fn is_short(&self, height: usize) -> bool {
@@ -186,8 +186,8 @@ impl<'a> TreeWriter<'a> {
 fn look_up(stored: &StoredItems, rows: &[u8]) -> Result<Presence, Error> {
     let hash = digest(&SHA256, rows);
     let name = format!("r{}", hex::encode(hash.as_ref().split_at(16).0));
-    Ok(match stored.place(&name)? {
-        Some(place) => Presence::Stored(place),
+    Ok(match stored.position(&name)? {
+        Some(position) => Presence::Stored(position),
         None => Presence::Lacking {
             name,
             content: lz4_flex::compress_prepend_size(rows).into(),
@@ -195,7 +195,7 @@ fn look_up(stored: &StoredItems, rows: &[u8]) -> Result<Presence, Error> {
     })
 }
 
-fn parent_rows(children: Vec<(Bytes, ItemPlace)>) -> Vec<Row> {
-    let row = |(first_key, place): (Bytes, ItemPlace)| (first_key, place.encode().into());
+fn parent_rows(children: Vec<(Bytes, ItemPosition)>) -> Vec<Row> {
+    let row = |(first_key, position): (Bytes, ItemPosition)| (first_key, position.encode().into());
     children.into_iter().map(row).collect()
 }

@@ -14,7 +14,7 @@ use cairn_runtime::threads;
 use tokio::sync::{Mutex, OwnedMutexGuard, mpsc, oneshot};
 
 use crate::archive::Archive;
-use crate::archive::layout::ItemPlace;
+use crate::archive::layout::ItemPosition;
 use crate::archive::sealing::FRAME_LEN;
 use crate::error::Error;
 
@@ -45,7 +45,7 @@ struct Window {
 }
 
 struct WindowRequest {
-    place: ItemPlace,
+    position: ItemPosition,
     /// Length that the window should have, unless a pack ends earlier.
     len: usize,
     reply: oneshot::Sender<Result<Window, Error>>,
@@ -71,20 +71,20 @@ impl NodeCache {
         };
         let worker = threads::spawn_blocking(move || work(&nodes));
         while let Some(request) = incoming.recv().await {
-            let window = self.fetch(&request.place, request.len).await;
+            let window = self.fetch(&request.position, request.len).await;
             // The worker waits for the reply, unless it has panicked.
             drop(request.reply.send(window));
         }
         worker.await.map_err(io::Error::from)?
     }
 
-    async fn fetch(&self, place: &ItemPlace, len: usize) -> Result<Window, Error> {
-        let offset = place.offset - place.offset % FRAME_LEN;
-        let goal = place.range().end.max(offset + len);
+    async fn fetch(&self, position: &ItemPosition, len: usize) -> Result<Window, Error> {
+        let offset = position.offset - position.offset % FRAME_LEN;
+        let goal = position.range().end.max(offset + len);
         let mut parts = Vec::new();
         let mut reached = offset;
-        while reached < place.range().end {
-            let part = self.archive.read_volume(&place.volume, reached..goal);
+        while reached < position.range().end {
+            let part = self.archive.read_volume(&position.volume, reached..goal);
             let part = part.await?;
             reached += part.len();
             parts.push(part);
@@ -94,7 +94,7 @@ impl NodeCache {
             Err(parts) => parts.concat().into(),
         };
         Ok(Window {
-            volume: place.volume.clone(),
+            volume: position.volume.clone(),
             offset,
             bytes,
         })
@@ -103,21 +103,22 @@ impl NodeCache {
 
 impl Nodes {
     /// Returns the stored bytes of a node. Blocks.
-    pub(super) fn get(&self, place: &ItemPlace) -> Result<Bytes, Error> {
+    pub(super) fn get(&self, position: &ItemPosition) -> Result<Bytes, Error> {
         let mut windows = self.windows.borrow_mut();
         let mut take = |fits: fn(&Window, Range<usize>) -> bool| {
-            let is_wanted = |one: &Window| one.volume == place.volume && fits(one, place.range());
+            let is_wanted =
+                |one: &Window| one.volume == position.volume && fits(one, position.range());
             let index = windows.iter().position(is_wanted)?;
             windows.remove(index)
         };
         if let Some(window) = take(Window::contains) {
-            let node = window.slice(place.range());
+            let node = window.slice(position.range());
             windows.push_front(window);
             return Ok(node);
         }
         let len = take(Window::precedes).map_or(FRAME_LEN, |ended| 2 * ended.bytes.len());
-        let window = self.fetch(place, len.min(WINDOW_LEN_MAX))?;
-        let node = window.slice(place.range());
+        let window = self.fetch(position, len.min(WINDOW_LEN_MAX))?;
+        let node = window.slice(position.range());
         let mut total_len = window.bytes.len();
         windows.retain(|older| {
             total_len += older.bytes.len().max(FRAME_LEN);
@@ -127,11 +128,15 @@ impl Nodes {
         Ok(node)
     }
 
-    fn fetch(&self, place: &ItemPlace, len: usize) -> Result<Window, Error> {
+    fn fetch(&self, position: &ItemPosition, len: usize) -> Result<Window, Error> {
         let (reply, replied) = oneshot::channel();
-        let place = place.clone();
+        let position = position.clone();
         // If the caller of `read` is gone, the request is dropped together with the sender of its reply.
-        drop(self.requests.try_send(WindowRequest { place, len, reply }));
+        drop(self.requests.try_send(WindowRequest {
+            position,
+            len,
+            reply,
+        }));
         threads::wait(replied).map_err(io::Error::other)?
     }
 }

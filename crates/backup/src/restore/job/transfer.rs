@@ -19,7 +19,7 @@ use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 
 use super::meter::Meter;
 use crate::archive::Archive;
-use crate::archive::layout::ItemPlace;
+use crate::archive::layout::ItemPosition;
 use crate::archive::volume::{Reader, Volume};
 use crate::error::Error;
 
@@ -188,7 +188,7 @@ impl Transfer<'_> {
                 match reading {
                     Reading::WholePacks => reader.seek(volume, range),
                     Reading::SingleBlobs => {
-                        let place = ItemPlace {
+                        let place = ItemPosition {
                             volume: volume.id.clone(),
                             offset: range.start,
                             len: range.len(),

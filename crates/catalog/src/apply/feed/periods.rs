@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cairn_types::namespace::Refusal;
-use cairn_types::namespace::feed::Period;
+use cairn_types::namespace::feed::ConsumerPeriod;
 
 use crate::apply::limits;
 
@@ -16,18 +16,23 @@ const MAX_KEPT_LEN: usize = 64 * 1024;
 const PERIOD_OVERHEAD: usize = 32;
 
 /// Makes `rules` hold for the entries after `after`. A last period without entries is replaced.
-pub(super) fn begin(periods: &mut Vec<Period>, after: u64, rules: Option<&Bytes>) {
+pub(super) fn begin(periods: &mut Vec<ConsumerPeriod>, after: u64, rules: Option<&Bytes>) {
     periods.pop_if(|last| last.after == after);
     if periods.last().and_then(|last| last.rules.as_ref()) != rules {
         let rules = rules.cloned();
-        periods.push(Period { after, rules });
+        periods.push(ConsumerPeriod { after, rules });
     }
 }
 
 /// Removes the periods before the feed's tail, and those before the cursor that take too much space. Refuses the
 /// change if the remaining ones are too long.
-pub(super) fn prune(periods: &mut Vec<Period>, tail: u64, cursor: u64) -> Result<(), Refusal> {
-    let len_of = |period: &Period| PERIOD_OVERHEAD + period.rules.as_ref().map_or(0, Bytes::len);
+pub(super) fn prune(
+    periods: &mut Vec<ConsumerPeriod>,
+    tail: u64,
+    cursor: u64,
+) -> Result<(), Refusal> {
+    let len_of =
+        |period: &ConsumerPeriod| PERIOD_OVERHEAD + period.rules.as_ref().map_or(0, Bytes::len);
     let mut len: usize = periods.iter().map(len_of).sum();
     let mut kept = periods.as_slice();
     while let [first, rest @ ..] = kept

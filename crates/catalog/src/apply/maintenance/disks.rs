@@ -76,7 +76,7 @@ pub(super) fn retire<S: Store>(
     Ok(true)
 }
 
-/// Deletes the row of a disk, and its condition. Only the mark of a draining disk stays, so that a removed
+/// Deletes the row of a disk, and its condition. Only the flag of a draining disk stays, so that a removed
 /// disk gets no new data if its node registers it again.
 pub(in crate::apply) fn forget<S: Store>(
     context: &mut CommandContext<'_, S>,
@@ -86,11 +86,11 @@ pub(in crate::apply) fn forget<S: Store>(
     let row_key = key::root::disk_condition(disk);
     match context.get(&row_key)? {
         Some(condition) if condition.is_draining() => {
-            let mark = DiskCondition {
+            let flag = DiskCondition {
                 draining_since: condition.draining_since,
                 ..DiskCondition::initial(disk)
             };
-            context.put(row_key, &mark);
+            context.put(row_key, &flag);
         }
         Some(_) => context.delete(row_key),
         // Deleting a row that does not exist would change the state hash.

@@ -90,7 +90,7 @@ pub(super) fn skip_epoch<S: Store>(
     Ok(())
 }
 
-/// Sets or clears the mark of a filled placement group. Returns whether it had the other value.
+/// Sets or clears the flag of a filled placement group. Returns whether it had the other value.
 pub(super) fn set_filled<S: Store>(
     context: &mut CommandContext<'_, S>,
     id: PlacementGroupId,

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::namespace::data::{
-    HELD_PART_OFFSET, HeldSource, Hold, MAX_SHARERS, Slice, UploadKey, extents,
+    HELD_PART_OFFSET, HeldSource, MAX_SHARERS, Slice, SourceHold, UploadKey, extents,
 };
 use cairn_types::namespace::{DataReply, MIXED_COPY_VERSION, Refusal};
 use cairn_types::object::Content;
@@ -29,7 +29,7 @@ use crate::store::{Store, StoreError};
 /// Makes the upload a sharer of all blobs of the source. A repetition changes nothing.
 pub(super) fn hold<S: Store>(
     context: &mut CommandContext<'_, S>,
-    request: &Hold,
+    request: &SourceHold,
 ) -> Result<DataReply, Error> {
     let target = &request.upload;
     let bucket = context.writable_bucket(target.bucket)?;

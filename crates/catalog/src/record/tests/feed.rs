@@ -4,8 +4,8 @@ use cairn_types::etag::ETag;
 use cairn_types::id::VersionId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::feed::{
-    Change, ChangeKind, ConsumerId, ConsumerKind, Entry, Failure, FeedId, FeedLimits, Origin,
-    Payload, Period, Position, Progress, Stream,
+    Change, ChangeKind, ChangeOrigin, ConsumerId, ConsumerKind, ConsumerPeriod, Entry, Failure,
+    FeedId, FeedLimits, Payload, Position, Progress, Stream,
 };
 use cairn_types::replication::CopyState;
 
@@ -60,7 +60,7 @@ fn entries(golden: &mut Golden) {
         len: 10,
         etag: Some(ETag::from_md5([5; 16])),
         is_replicated: true,
-        origin: Some(Origin {
+        origin: Some(ChangeOrigin {
             principal: "alice".to_owned(),
             source_ip: Some([192, 0, 2, 1].into()),
             request_id: "request".to_owned(),
@@ -121,7 +121,11 @@ fn consumers(golden: &mut Golden) {
         &consumer,
     );
     let periods = [(4, None), (7, Some("rules".into()))];
-    let periods = PeriodsRow(periods.map(|(after, rules)| Period { after, rules }).into());
+    let periods = PeriodsRow(
+        periods
+            .map(|(after, rules)| ConsumerPeriod { after, rules })
+            .into(),
+    );
     for (name, kind) in [
         ("replication-periods", ConsumerKind::Replication),
         ("journal-periods", ConsumerKind::Journal),

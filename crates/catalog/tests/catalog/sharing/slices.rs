@@ -2,7 +2,8 @@
 
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm};
 use cairn_types::namespace::data::{
-    CompletedPart, Hold, MAX_SHARERS, Sharers, SharingMutation, Slice, UploadKey, WriteCondition,
+    CompletedPart, MAX_SHARERS, Sharers, SharingMutation, Slice, SourceHold, UploadKey,
+    WriteCondition,
 };
 use cairn_types::namespace::{DataMutation, DataQuery, DataView, Mutation, Refusal};
 use cairn_types::object::{Content, NewPart, NewUpload, ObjectVersion, PartSpan};
@@ -21,7 +22,7 @@ const MIB: u64 = 1 << 20;
 const LEN: u64 = 10 * MIB;
 
 fn holding(source: &ObjectVersion, upload: &UploadKey) -> SharingMutation {
-    SharingMutation::HoldSource(Box::new(Hold {
+    SharingMutation::HoldSource(Box::new(SourceHold {
         upload: upload.clone(),
         from: source.key.clone(),
         source: source.version,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cairn_types::namespace::MaintenanceMutation;
 
 use super::{GIB, Replacer, Simulation};
-use crate::filling::marks;
+use crate::filling::flag_changes;
 use crate::placement::next_moves;
 use crate::retirement::surplus;
 
@@ -23,21 +23,21 @@ impl Simulation {
         cluster
     }
 
-    /// Applies one round of marks, and returns their number.
-    fn mark(&mut self) -> usize {
+    /// Applies one round of changes to the flags, and returns their number.
+    fn update_flags(&mut self) -> usize {
         let usage = self.usage();
-        let marks = marks(&self.layout(), &|group| usage.member_bytes(group));
-        for mark in &marks {
-            let MaintenanceMutation::SetFilled { group, is_filled } = mark else {
-                panic!("{mark:?}");
+        let changes = flag_changes(&self.layout(), &|group| usage.member_bytes(group));
+        for change in &changes {
+            let MaintenanceMutation::SetFilled { group, is_filled } = change else {
+                panic!("{change:?}");
             };
             self.topology.placement_groups[group.get() as usize - 1].is_filled = *is_filled;
         }
-        marks.len()
+        changes.len()
     }
 
     fn mark_and_extend(&mut self) {
-        while self.mark() > 0 {
+        while self.update_flags() > 0 {
             self.extend();
         }
     }
@@ -46,14 +46,14 @@ impl Simulation {
 #[test]
 fn existing_pool_gets_successors_for_its_large_groups_and_moves_nothing() {
     assert_eq!(
-        Simulation::large(11).mark(),
+        Simulation::large(11).update_flags(),
         0,
         "a small pool keeps its groups"
     );
     let mut cluster = Simulation::large(12);
     cluster.settle(100);
     assert_eq!(
-        [cluster.mark(), cluster.mark()],
+        [cluster.update_flags(), cluster.update_flags()],
         [32, 0],
         "96 of 128 groups wait for the planner"
     );

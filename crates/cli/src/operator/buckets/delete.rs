@@ -146,7 +146,7 @@ impl Report {
             review
                 .grants
                 .iter()
-                .map(|grant| format!("{revoked} the grant of {} for {}", grant.who, grant.place())),
+                .map(|grant| format!("{revoked} the grant of {} for {}", grant.who, grant.path())),
         );
         if !review.policy_holders.is_empty() {
             lines.push(format!(

@@ -104,7 +104,7 @@ pub(super) fn obstacle(grant: &Grant) -> Option<String> {
     Some(printable::line(&format!(
         "In spite of the grant to {} for {}: {obstacle}",
         grant.who,
-        grant.place()
+        grant.path()
     )))
 }
 
@@ -126,7 +126,7 @@ pub(super) fn arguments(grant: &Grant) -> String {
 fn rows(access: &Access) -> Vec<Row> {
     let of_grant = |grant: &Grant| Row {
         who: name(&grant.who),
-        place: printable::line(&grant.place()),
+        place: printable::line(&grant.path()),
         can: rights(&grant.can),
         source: format!("a grant to {}", grant.level.verbs()),
         removal: Some(format!("cairn admin revoke {}", arguments(grant))),

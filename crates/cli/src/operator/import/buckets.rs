@@ -11,7 +11,7 @@ use cairn_admin_api::printable;
 use cairn_admin_api::units::counted;
 use cairn_config::Period;
 use cairn_import::control::{
-    Action, ChangeRequest, ImportStatus, Imports, Plan, PlanRequest, PlannedBucket, Source,
+    Action, ChangeRequest, ImportStatus, Imports, Plan, PlanRequest, PlannedBucket, SourceEndpoint,
     StartRequest, StatusRequest, SurveyRequest,
 };
 use cairn_import::{Phase, Skip, Survey, Throttle};
@@ -182,12 +182,12 @@ pub(crate) struct CompareArguments {
 }
 
 impl SourceArguments {
-    fn read(&self) -> Result<Source> {
+    fn read(&self) -> Result<SourceEndpoint> {
         let certificates = self.ca_file.as_ref().map(|file| {
-            cairn_runtime::text::read_file(file, Source::CERTIFICATES_LEN_MAX as u64)
+            cairn_runtime::text::read_file(file, SourceEndpoint::CERTIFICATES_LEN_MAX as u64)
                 .with_context(|| format!("cannot read {}", file.display()))
         });
-        Ok(Source {
+        Ok(SourceEndpoint {
             url: self.url.clone(),
             region: self.region.clone(),
             access_key: source_key("IMPORT_ACCESS_KEY")?,
@@ -292,7 +292,12 @@ fn plan(cli: &Cli, arguments: &SourceArguments, is_thorough: bool) -> Result<Exi
 }
 
 /// Adds the results of all pages of a bucket to its plan.
-fn survey(cli: &Cli, source: &Source, plan: &mut PlannedBucket, is_thorough: bool) -> Result<()> {
+fn survey(
+    cli: &Cli,
+    source: &SourceEndpoint,
+    plan: &mut PlannedBucket,
+    is_thorough: bool,
+) -> Result<()> {
     let label = printable::line(&plan.bucket);
     let driver = Driver {
         pause: Duration::ZERO,

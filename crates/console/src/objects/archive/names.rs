@@ -62,7 +62,7 @@ impl Names {
 
 impl Siblings {
     fn claim(&mut self, segment: &str) -> String {
-        // Shortening can expose a space or a device, and the mark of a device adds a byte.
+        // Shortening can expose a space or a device, and escaping a device adds a byte.
         let plain = fit(&portable(&fit(segment, "")), "");
         let mut name = plain.clone();
         while self.0.contains_key(&fold(&name)) {

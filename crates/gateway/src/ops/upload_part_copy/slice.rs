@@ -11,7 +11,7 @@ use cairn_engine::{CommittedPart, CopyFrom, Engine, StageOptions};
 use cairn_s3::input::UploadPartCopyInput;
 use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::namespace::Refusal;
-use cairn_types::namespace::data::{Hold, Slice, UploadInfo};
+use cairn_types::namespace::data::{Slice, SourceHold, UploadInfo};
 use cairn_types::namespace::root::BucketEntry;
 use futures::FutureExt;
 
@@ -28,7 +28,7 @@ const SOURCE_LEN_MIN: u64 = 5 << 20;
 
 /// Part that can be a slice, as far as that shows without a commit.
 pub(super) struct PartSlice {
-    hold: Hold,
+    hold: SourceHold,
     is_held: bool,
     /// Options of the part with the data key of the source, which masks the ETag under SSE-KMS.
     options: StageOptions,
@@ -60,7 +60,7 @@ impl PartSlice {
             return Ok(None);
         }
         Ok(Some(Self {
-            hold: Hold {
+            hold: SourceHold {
                 upload,
                 from: source.key.clone(),
                 source: source.version,

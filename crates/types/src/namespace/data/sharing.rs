@@ -32,7 +32,7 @@ pub enum SharingMutation {
     /// Makes an upload a sharer of all blobs of a version, so that its parts can be slices of that version. Refused
     /// with `NotShareable` in the same cases as `Copy`, or if the upload holds another source or has parts under
     /// another data key. The source counts toward quotas: see [`HeldSource::reserved_len`].
-    HoldSource(Box<Hold>),
+    HoldSource(Box<SourceHold>),
     /// Commits a part like `PutPart`, as a range of the held source. Refused with `NotShareable` if the upload holds
     /// no source, or needs another kind of checksum.
     PutSlice(Box<Slice>),
@@ -100,7 +100,7 @@ pub struct SharedPart {
 
 /// Source that an upload is to hold.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Hold {
+pub struct SourceHold {
     /// Upload that holds the source until it is completed or aborted.
     pub upload: UploadKey,
     /// Key of the source, in the bucket of the upload.

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use cairn_types::encryption::KeyFingerprint;
 use cairn_types::id::{BlobId, BucketId};
 use cairn_types::namespace::data::{
-    HeldSource, Hold, Rename, RenameTarget, RenameToken, SharedCopy, SharedKey, SharedPart,
-    Sharers, SharingMutation, Slice,
+    HeldSource, Rename, RenameTarget, RenameToken, SharedCopy, SharedKey, SharedPart, Sharers,
+    SharingMutation, Slice, SourceHold,
 };
 
 use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
@@ -175,8 +175,8 @@ impl From<sharing_mutation::SharedKey> for SharedKey {
     }
 }
 
-impl From<&Hold> for sharing_mutation::Hold {
-    fn from(hold: &Hold) -> Self {
+impl From<&SourceHold> for sharing_mutation::Hold {
+    fn from(hold: &SourceHold) -> Self {
         Self {
             upload: Some((&hold.upload).into()),
             from: hold.from.as_str().to_owned(),
@@ -186,7 +186,7 @@ impl From<&Hold> for sharing_mutation::Hold {
     }
 }
 
-impl TryFrom<sharing_mutation::Hold> for Hold {
+impl TryFrom<sharing_mutation::Hold> for SourceHold {
     type Error = DecodeError;
 
     fn try_from(message: sharing_mutation::Hold) -> Result<Self, DecodeError> {

@@ -1,6 +1,6 @@
-//! Marks by which owners, users and roles belong to a manager.
+//! Display names and tags by which owners, users and roles belong to a manager.
 //!
-//! Each mark is stored in the write that creates its bearer, so no interruption leaves one without a mark. Only the
+//! They are stored in the write that creates their bearer, so no interruption leaves one without them. Only the
 //! root user can change the display name of an owner, and the IAM API changes no tag that begins with `aws:`.
 
 use cairn_admin_api::ChangeError;
@@ -48,8 +48,8 @@ impl<'a> Manager<'a> {
         manager_of_principal(entity) == Some(self.0)
     }
 
-    /// Marks a user or a role. Its other tags stay, in their order.
-    pub(super) fn mark(self, entity: &mut Entity, label: &str) {
+    /// Tags a user or a role. Its other tags stay, in their order.
+    pub(super) fn tag(self, entity: &mut Entity, label: &str) {
         for (key, value) in [(MANAGER_TAG, self.0), (LABEL_TAG, label)] {
             match entity.tags.iter_mut().find(|tag| tag.key == key) {
                 Some(tag) => value.clone_into(&mut tag.value),
