@@ -23,7 +23,8 @@ impl AssumedVoters {
         self.0.write().insert((group.get(), node.get()));
     }
 
-    /// Stops assuming responses. Call this once the absent nodes have left the groups: a leader assumes that they have its log.
+    /// Stops assuming responses. Call this once the absent nodes have left the groups: a leader assumes that they have
+    /// its log.
     pub fn clear(&self) {
         self.0.write().clear();
     }

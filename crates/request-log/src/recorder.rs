@@ -1,7 +1,7 @@
 //! Recent requests of a process, in memory: a live trace, slow and failed requests, and the busiest callers.
 //!
-//! Every request calls `begin` and `end`, which take the lock of one thread's partition and normally allocate nothing. A
-//! request becomes text only if it has failed or taken long, or while somebody subscribes.
+//! Every request calls `begin` and `end`, which take the lock of one thread's partition and normally allocate nothing.
+//! A request becomes text only if it has failed or taken long, or while somebody subscribes.
 
 mod busiest;
 mod failures;

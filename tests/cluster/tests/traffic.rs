@@ -164,9 +164,9 @@ impl ExpectedObjects {
     pub(crate) fn counts(&self) -> (u64, u64, u64) {
         let sum = |count: fn(&KeyModel) -> u64| self.models.iter().map(count).sum();
         (
-            sum(|one| one.done),
-            sum(|one| one.refused),
-            sum(|one| one.unknown),
+            sum(|counts| counts.done),
+            sum(|counts| counts.refused),
+            sum(|counts| counts.unknown),
         )
     }
 

@@ -43,14 +43,17 @@ pub(crate) async fn grant(admin: &Admin, spec: GrantSpec) -> Result<Granted, Cha
             "bucket {name} does not exist: create it with `cairn admin bucket create {name}`"
         )));
     }
-    let granting = admin.access.grants.grant(
-        &Operator,
-        &spec.user,
-        &location,
-        spec.level,
-        Creation::IfMissing,
-    );
-    let granted = granting.await?;
+    let granted = admin
+        .access
+        .grants
+        .grant(
+            &Operator,
+            &spec.user,
+            &location,
+            spec.level,
+            Creation::IfMissing,
+        )
+        .await?;
     tracing::info!(who = granted.grant.who.arn, bucket = spec.bucket, folder = location.folder, level = %spec.level, "gave a grant");
     Ok(granted)
 }

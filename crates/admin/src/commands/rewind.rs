@@ -280,8 +280,9 @@ async fn rewind_key(
         return Err(RewindError::overtaken());
     } else {
         let unfinished = position.upload.as_ref();
-        let copying = restore::copy(bucket, key_states, &source, unfinished, BATCH_LEN_MAX);
-        if let Some(upload) = copying.await? {
+        if let Some(upload) =
+            restore::copy(bucket, key_states, &source, unfinished, BATCH_LEN_MAX).await?
+        {
             return Ok(Outcome::Unfinished(upload));
         }
     }

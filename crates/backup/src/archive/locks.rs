@@ -1,8 +1,8 @@
 //! Locks a point and its files, if the place has Object Lock and `usage` allows that.
 //!
 //! A new file gets its lock with the request that stores it. The locks of volumes last somewhat longer than the point
-//! needs, and `volume_locks` remembers until when, so that most backups extend few of them. All times are on the place's
-//! clock, so a wrong clock of the store locks nothing for longer.
+//! needs, and `volume_locks` remembers until when, so that most backups extend few of them. All times are on the
+//! place's clock, so a wrong clock of the store locks nothing for longer.
 //!
 //! No lock is shorter than the bucket's default. Locks are in compliance mode, unless a default in governance mode
 //! outlasts the retention: a version has only one lock, and no setting requires an irrevocable one of that length.

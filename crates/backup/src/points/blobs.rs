@@ -1,7 +1,7 @@
 //! Copies the blobs that an archive lacks, in several pipelines that each fill volumes of their own.
 //!
-//! An interruption loses the unfinished volumes. So a resumed backup begins with one pipeline and short volumes, and both
-//! grow with its progress. Then frequent elections or restarts slow a backup down, but do not starve it.
+//! An interruption loses the unfinished volumes. So a resumed backup begins with one pipeline and short volumes, and
+//! both grow with its progress. Then frequent elections or restarts slow a backup down, but do not starve it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;

@@ -11,8 +11,8 @@ use tokio::sync::Notify;
 use super::tally::{Counted, Tally};
 use super::{Budget, DISKS_MIN, Reservation, STRIPE_LEN_MAX, UNIT};
 
-/// Bytes in flight that each disk adds to an `InFlightLimit`. A hard disk reads them in a quarter of a second, even with a seek
-/// for each cell. More would only wait in the memory of its node, and run into timeouts.
+/// Bytes in flight that each disk adds to an `InFlightLimit`. A hard disk reads them in a quarter of a second, even
+/// with a seek for each cell. More would only wait in the memory of its node, and run into timeouts.
 const IN_FLIGHT_LEN_PER_DISK: usize = 16 * 1024 * 1024;
 
 /// Memory budget for data that has been read from disks but not yet consumed by clients.
@@ -28,8 +28,8 @@ const IN_FLIGHT_LEN_PER_DISK: usize = 16 * 1024 * 1024;
 /// - At most a fifth of the common budget is lent to connections, which keep it until their clients have read
 ///   the data. All other memory can be taken back from a slow client: see `Download`.
 ///
-/// Lock order: an in-flight limit, `cap`, `common`. The memory of a frame is released without any of them, so reads cannot
-/// deadlock.
+/// Lock order: an in-flight limit, `cap`, `common`. The memory of a frame is released without any of them, so reads
+/// cannot deadlock.
 #[derive(Debug)]
 pub(crate) struct ReadBudget {
     common: Budget,
@@ -164,7 +164,8 @@ impl ReadBudget {
     }
 
     /// Returns the turn for a read of `bytes`, which joins the queue when it is first polled. The turn counts as
-    /// blocked once it has room in its in-flight limit, has waited for memory for `patience`, and the disks have little to do.
+    /// blocked once it has room in its in-flight limit, has waited for memory for `patience`, and the disks have little
+    /// to do.
     pub(crate) fn turn(
         self: &Arc<Self>,
         limit: InFlightLimit,

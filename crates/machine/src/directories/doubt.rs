@@ -32,8 +32,12 @@ impl Doubt {
         }
         // A majority shares a directory with any half that has gone on alone, and so has the roster of that half.
         let listed = roster.directories.iter();
-        let known = listed.filter(|one| !one.is_removed && one.has_label());
-        let is_majority = 2 * known.clone().filter(|one| one.is_present()).count() > known.count();
+        let known = listed.filter(|directory| !directory.is_removed && directory.has_label());
+        let is_majority = 2 * known
+            .clone()
+            .filter(|directory| directory.is_present())
+            .count()
+            > known.count();
         let has_gone_on = !roster.holders.is_empty() && roster.holders.is_subset(running);
         (is_half && witness.is_none() && !is_majority && !has_gone_on).then_some(Self::Unwitnessed)
     }
@@ -67,8 +71,11 @@ pub(super) fn partial_copy(missing: &str) -> String {
 
 /// Whether even the newest roster lacks a revision that one of the present directories once had.
 pub(super) fn is_old_copy(roster: &Roster, witness: &Roster) -> bool {
-    let present = roster.directories.iter().filter(|one| one.is_present());
-    let mut received = present.filter_map(|one| witness.entry_of(one)?.revision);
+    let present = roster
+        .directories
+        .iter()
+        .filter(|directory| directory.is_present());
+    let mut received = present.filter_map(|directory| witness.entry_of(directory)?.revision);
     !roster.lineage.continues(&witness.lineage)
         && received.any(|revision| !roster.lineage.contains(revision))
 }

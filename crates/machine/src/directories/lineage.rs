@@ -32,7 +32,8 @@ pub(crate) struct Lineage {
     revisions: Vec<Revision>,
     /// Newest settled revision.
     settled: Option<Revision>,
-    /// First revision of a copied store. The original may have gone on without a revision, so no earlier revision counts.
+    /// First revision of a copied store. The original may have gone on without a revision, so no earlier revision
+    /// counts.
     copied: Option<Revision>,
     /// Revisions that the original had added when the store was copied.
     inherited: Vec<Revision>,
@@ -133,7 +134,10 @@ impl Lineage {
 
     /// Returns the index of a revision, or else 0.
     fn position(&self, revision: Option<Revision>) -> usize {
-        let position = self.revisions.iter().position(|one| Some(*one) == revision);
+        let position = self
+            .revisions
+            .iter()
+            .position(|known| Some(*known) == revision);
         position.unwrap_or(0)
     }
 }

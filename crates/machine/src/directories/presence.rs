@@ -27,13 +27,13 @@ impl Directories {
     /// Updates the presence of the directories by their labels and rosters. Returns those that have come back.
     pub(crate) async fn look_again(&mut self) -> Vec<Directory> {
         let roster = Arc::new(self.roster.clone());
-        let is_known = |one: &Directory| one.is_watched() && one.has_label();
+        let is_known = |directory: &Directory| directory.is_watched() && directory.has_label();
         let found = self
-            .in_each(is_known, move |one| look_at(one, &roster))
+            .in_each(is_known, move |directory| look_at(directory, &roster))
             .await;
         let mut returned = Vec::new();
         let listed = self.roster.directories.iter_mut();
-        for directory in listed.filter(|one| is_known(one)) {
+        for directory in listed.filter(|directory| is_known(directory)) {
             let Some(found) = found.get(&directory.path) else {
                 continue;
             };
@@ -90,7 +90,7 @@ impl Directories {
             .roster
             .directories
             .iter()
-            .filter(|one| is_selected(one))
+            .filter(|directory| is_selected(directory))
         {
             let lock = Arc::clone(self.locks.entry(directory.path.clone()).or_default());
             let directory = directory.clone();

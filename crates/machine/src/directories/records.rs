@@ -89,7 +89,10 @@ impl Copies {
             roster.witness = 0;
         }
         roster.is_stopped = false;
-        let witnessed = copies.witness.as_ref().map_or(0, |one| one.generation);
+        let witnessed = copies
+            .witness
+            .as_ref()
+            .map_or(0, |witness| witness.generation);
         roster.generation = roster.generation.max(witnessed);
         copies
     }
@@ -201,8 +204,8 @@ impl Directories {
         }
     }
 
-    /// Stores the roster wherever it is not up to date, with a revision if other directories or replicas are in use now.
-    /// A directory that fails gets it from a later call.
+    /// Stores the roster wherever it is not up to date, with a revision if other directories or replicas are in use
+    /// now. A directory that fails gets it from a later call.
     ///
     /// # Errors
     /// When an outdated witness can be neither replaced nor removed.
@@ -214,10 +217,10 @@ impl Directories {
             .roster
             .directories
             .iter()
-            .filter(|one| one.is_present());
+            .filter(|directory| directory.is_present());
         let used = Some(Participants {
             directories: present
-                .map(|one| (one.path.clone(), one.disk.clone()))
+                .map(|directory| (directory.path.clone(), directory.disk.clone()))
                 .collect(),
             holders: self.roster.holders.clone(),
         });
@@ -236,7 +239,7 @@ impl Directories {
                 .roster
                 .directories
                 .iter()
-                .filter_map(|one| one.revision);
+                .filter_map(|directory| directory.revision);
             self.roster.lineage.settle(&received.collect());
             self.copies.last_revision = used;
         }
@@ -267,18 +270,21 @@ impl Directories {
         self.copies.shared.0.lock().clone_from(&self.roster);
         let roster = Arc::new(self.roster.clone());
         let known = self.copies.generations.clone();
-        let is_due =
-            |one: &Directory| one.is_present() && known.get(&one.path) != Some(&roster.generation);
+        let is_due = |directory: &Directory| {
+            directory.is_present() && known.get(&directory.path) != Some(&roster.generation)
+        };
         let copy = Arc::clone(&roster);
-        let write = move |one: &Directory| {
+        let write = move |directory: &Directory| {
             // The medium may just have been unmounted or exchanged.
-            one.read_again().filter(|found| found.is_same_as(one))?;
-            if Fork::find(&one.path, &copy).is_some() {
+            directory
+                .read_again()
+                .filter(|found| found.is_same_as(directory))?;
+            if Fork::find(&directory.path, &copy).is_some() {
                 return None;
             }
-            let is_stored =
-                Roster::read(&one.path).is_some_and(|stored| stored.encode() == copy.encode());
-            (is_stored || copy.write(&one.path).is_ok()).then_some(copy.generation)
+            let is_stored = Roster::read(&directory.path)
+                .is_some_and(|stored| stored.encode() == copy.encode());
+            (is_stored || copy.write(&directory.path).is_ok()).then_some(copy.generation)
         };
         let written = self.in_each(is_due, write).await;
         self.copies.generations.extend(written);
@@ -307,9 +313,13 @@ impl Directories {
     /// Writes the copy of the roster in each directory with a replica again, so that a medium that hangs is noticed.
     /// A copy or a witness that has been lost or put back becomes due for `store_roster`.
     pub(crate) async fn probe(&mut self) {
-        let has_replica = |one: &Directory| one.is_present() && one.replica.is_some();
-        let rewrite = |one: &Directory| match Roster::read(&one.path) {
-            Some(stored) => stored.write(&one.path).ok().map(|()| stored.generation),
+        let has_replica =
+            |directory: &Directory| directory.is_present() && directory.replica.is_some();
+        let rewrite = |directory: &Directory| match Roster::read(&directory.path) {
+            Some(stored) => stored
+                .write(&directory.path)
+                .ok()
+                .map(|()| stored.generation),
             None => Some(0),
         };
         let stored = self.in_each(has_replica, rewrite).await;

@@ -64,14 +64,16 @@ pub(super) async fn apply(
     spec: &GrantSpec,
 ) -> Result<UserChangeResult, ChangeError> {
     let location = spec.location()?;
-    let storing = admin.grants.store(
-        &Operator,
-        &spec.user,
-        &location,
-        spec.level,
-        Creation::Never,
-    );
-    let change = storing.await?;
+    let change = admin
+        .grants
+        .store(
+            &Operator,
+            &spec.user,
+            &location,
+            spec.level,
+            Creation::Never,
+        )
+        .await?;
     admin.grants.set_provisioned(&change.who, &location, true);
     let already = if change.is_changed { "" } else { " already" };
     let text = format!(

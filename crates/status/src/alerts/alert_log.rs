@@ -42,7 +42,8 @@ pub(super) struct Entry {
     pub(super) key: Key,
     pub(super) class: Class,
     /// Worst degree of late.
-    pub(super) step: Option<u8>,
+    #[serde(rename = "step")]
+    pub(super) degree: Option<u8>,
     pub(super) alert: Alert,
     pub(super) change: Change,
     /// Number of the message that announces the alert; 0 if it began as a folded effect.
@@ -146,7 +147,9 @@ impl AlertLog {
                 .take_if(|line| line.len() > SHORT_TEXT_LEN_MAX);
         }
         let channels = self.channels.values_mut();
-        channels.filter_map(|one| one.error.as_mut()).for_each(cut);
+        channels
+            .filter_map(|channel| channel.error.as_mut())
+            .for_each(cut);
     }
 
     /// Takes the place of this alert log if `other` is newer.

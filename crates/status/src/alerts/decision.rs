@@ -54,7 +54,7 @@ pub(super) fn decide(alert_log: &mut AlertLog, watch: &Watch, author: &str, now_
         decision.end();
         decision.begin();
         decision.fold_late_effects();
-        decision.follow_steps();
+        decision.follow_degrees();
         decision.remind();
         decision.release();
     });
@@ -106,7 +106,7 @@ impl<'a> Decision<'a> {
                 .alert_log
                 .entries
                 .iter_mut()
-                .filter(|one| one.is_open())
+                .filter(|entry| entry.is_open())
             {
                 entry.is_folded &= !entry.is_problem();
             }
@@ -140,8 +140,10 @@ impl<'a> Decision<'a> {
         if ripe.is_empty() {
             return;
         }
-        let has_ripe =
-            |is_wanted: fn(Class) -> bool| ripe.iter().any(|(_, one)| is_wanted(one.class));
+        let has_ripe = |is_wanted: fn(Class) -> bool| {
+            ripe.iter()
+                .any(|(_, observation)| is_wanted(observation.class))
+        };
         let is_outage = has_ripe(|class| class == Class::Outage);
         let is_incident = has_ripe(|class| class.has_effects() || class == Class::Effect);
         let mut joining = waiting.clone();
@@ -188,7 +190,7 @@ impl<'a> Decision<'a> {
     }
 
     /// Reports a fuller disk, and less redundancy unless the message has a new loss that explains it.
-    fn follow_steps(&mut self) {
+    fn follow_degrees(&mut self) {
         let message = self.message;
         let is_new_loss =
             |entry: &Entry| entry.class.measures_redundancy() && entry.begun_in == message;
@@ -199,17 +201,19 @@ impl<'a> Decision<'a> {
             .alert_log
             .entries
             .iter_mut()
-            .filter(|one| one.is_open())
+            .filter(|entry| entry.is_open())
         {
             let is_loss = entry.class.measures_redundancy();
             if is_loss && has_new_loss {
                 let present = self.watch.present.get(&entry.key);
-                entry.step = entry.step.max(present.and_then(|one| one.step));
-            } else if let Some(step) = self.watch.new_step(entry) {
+                entry.degree = entry
+                    .degree
+                    .max(present.and_then(|observation| observation.degree));
+            } else if let Some(degree) = self.watch.new_degree(entry) {
                 let is_worse = entry
-                    .step
-                    .replace(step)
-                    .is_some_and(|earlier| step > earlier);
+                    .degree
+                    .replace(degree)
+                    .is_some_and(|earlier| degree > earlier);
                 if is_worse && !(is_loss && is_loss_told) {
                     entry.set_change(Change::Worse, message, self.now_ms);
                     is_loss_told |= is_loss;
@@ -287,7 +291,7 @@ impl<'a> Decision<'a> {
         let covered: Vec<Key> = self
             .alert_log
             .open()
-            .filter_map(|one| one.key.milder())
+            .filter_map(|entry| entry.key.milder())
             .collect();
         let present = self.watch.present.iter();
         let waiting = present.filter(|(key, observation)| {
@@ -307,7 +311,10 @@ impl<'a> Decision<'a> {
     }
 
     fn has_room(&self, key: &Key, class: Class) -> bool {
-        let of_kind = self.alert_log.open().filter(|one| one.key.kind == key.kind);
+        let of_kind = self
+            .alert_log
+            .open()
+            .filter(|entry| entry.key.kind == key.kind);
         of_kind.count() < OPEN_PER_KIND_MAX
             && (class == Class::Outage || self.alert_log.open().count() < OPEN_MAX)
     }
@@ -318,7 +325,7 @@ impl<'a> Decision<'a> {
         let mut entry = Entry {
             key: key.clone(),
             class: observation.class,
-            step: observation.step,
+            degree: observation.degree,
             alert: observation.alert.clone(),
             change: Change::Begun,
             begun_in: message,

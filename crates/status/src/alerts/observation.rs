@@ -64,7 +64,7 @@ pub(super) enum Class {
 pub(super) struct Observation {
     pub(super) class: Class,
     /// Degree in coarse steps, the worst one greatest; `None` if the kind has none, or it is unknown.
-    pub(super) step: Option<u8>,
+    pub(super) degree: Option<u8>,
     pub(super) alert: Alert,
 }
 
@@ -139,7 +139,7 @@ impl Class {
         matches!(self, Self::Disk | Self::Node | Self::Outage)
     }
 
-    /// Returns whether the step of a finding is the redundancy that the store has left.
+    /// Returns whether the degree of a finding is the redundancy that the store has left.
     pub(super) const fn measures_redundancy(self) -> bool {
         matches!(self, Self::Disk | Self::Node)
     }
@@ -168,7 +168,7 @@ fn describe(status: &ClusterStatus, finding: &Finding, key: String, now: Timesta
     let mut message = advice.cause;
     message.truncate(message.floor_char_boundary(MESSAGE_LEN_MAX));
     let mut consequence = advice.consequence;
-    let step = if class.measures_redundancy() {
+    let degree = if class.measures_redundancy() {
         let spare = spare_disks(status);
         consequence.push_str(&spare.map(describe_spare).unwrap_or_default());
         spare.map(|spare| u8::MAX - u8::try_from(spare).unwrap_or(u8::MAX))
@@ -193,7 +193,11 @@ fn describe(status: &ClusterStatus, finding: &Finding, key: String, now: Timesta
         command: advice.command,
         since: finding.since_ms.map_or(now, Timestamp::from_millis),
     };
-    Observation { class, step, alert }
+    Observation {
+        class,
+        degree,
+        alert,
+    }
 }
 
 fn class_of(status: &ClusterStatus, finding: &Finding, rank: Rank) -> Class {

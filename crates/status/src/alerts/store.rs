@@ -68,8 +68,8 @@ impl AlertLogStore {
         let edition = Some(&alert_log.edition);
         if is_root_led && self.recorded.is_some() && self.recorded.as_ref() != edition {
             let records = WorkRecords::new(self.meta.clone());
-            let writing = records.put(RECORD, alert_log.to_json().into());
-            if matches!(timeout(ACCESS_TIMEOUT, writing).await, Ok(Ok(()))) {
+            let put = records.put(RECORD, alert_log.to_json().into());
+            if matches!(timeout(ACCESS_TIMEOUT, put).await, Ok(Ok(()))) {
                 self.recorded = edition.cloned();
             }
         }
@@ -81,8 +81,10 @@ impl AlertLogStore {
         } else if self.filed.as_ref() != edition {
             self.filed = edition.cloned();
             let json = alert_log.to_json();
-            let writing = self.on_file(|path| atomic_file::write(path, 0o600, json));
-            if let Err(error) = writing.await {
+            if let Err(error) = self
+                .on_file(|path| atomic_file::write(path, 0o600, json))
+                .await
+            {
                 tracing::info!(%error, "kept the state of the alerts only in memory");
             }
         }

@@ -26,12 +26,12 @@ const OFFLINE: &str = "offline";
 /// Word for a check by a new process, which has only the stored alert log.
 const RESTARTED: &str = "restarted";
 
-/// Seconds for which the checks have some words, such as `disk1 short`. A word `NAME:STEP` gives a finding a step.
+/// Seconds for which the checks have some words, such as `disk1 short`. A word `NAME:DEGREE` gives a finding a degree.
 type Course<'a> = &'a [(u64, &'a str)];
 
 /// Returns the finding for a word: its kind by the letters, with the word as its subject and title.
 fn finding(word: &str) -> (Key, Observation) {
-    let (name, step) = word.split_once(':').unwrap_or((word, ""));
+    let (name, degree) = word.split_once(':').unwrap_or((word, ""));
     let (kind, class, subject) = match name.trim_end_matches(char::is_numeric) {
         "disk" => (Kind::DiskOutOfService, Class::Disk, name),
         "node" => (Kind::StorageNodeUnreachable, Class::Node, name),
@@ -61,12 +61,19 @@ fn finding(word: &str) -> (Key, Observation) {
         command: None,
         since: Timestamp::from_millis(0),
     };
-    let step = step.parse().ok();
+    let degree = degree.parse().ok();
     let mut key = Key::new(kind, subject);
     if kind == Kind::MasterKey {
         key.owner = Owner::Gateway;
     }
-    (key, Observation { class, step, alert })
+    (
+        key,
+        Observation {
+            class,
+            degree,
+            alert,
+        },
+    )
 }
 
 /// Sender with one channel.

@@ -57,8 +57,8 @@ pub(super) struct Watch {
 struct Sighting {
     first: Duration,
     last: Duration,
-    step: Option<u8>,
-    step_since: Duration,
+    degree: Option<u8>,
+    degree_since: Duration,
 }
 
 /// Progress of a change through its grace.
@@ -104,13 +104,13 @@ impl Watch {
             let sighting = self.sightings.entry(key.clone()).or_insert(Sighting {
                 first: now,
                 last: now,
-                step: observation.step,
-                step_since: now,
+                degree: observation.degree,
+                degree_since: now,
             });
             sighting.last = now;
-            if sighting.step != observation.step {
-                sighting.step = observation.step;
-                sighting.step_since = now;
+            if sighting.degree != observation.degree {
+                sighting.degree = observation.degree;
+                sighting.degree_since = now;
             }
             if observation.class == Class::Node && !alert_log.is_open(key) {
                 self.last_restart = Some(now);
@@ -190,22 +190,22 @@ impl Watch {
         since.is_some_and(|since| self.since(*since) >= scaled(GATEWAY_TIMEOUT))
     }
 
-    /// Returns the step of a present alert if it differs lastingly from the entry's. A better one must last for long,
+    /// Returns the degree of a present alert if it differs lastingly from the entry's. A better one must last for long,
     /// so that a value near a threshold causes no series of messages.
-    pub(super) fn new_step(&self, entry: &Entry) -> Option<u8> {
+    pub(super) fn new_degree(&self, entry: &Entry) -> Option<u8> {
         let sighting = self.sightings.get(&entry.key)?;
         if sighting.last != self.now || (entry.class.measures_redundancy() && self.is_restarting())
         {
             return None;
         }
-        let grace = match sighting.step.cmp(&entry.step) {
+        let grace = match sighting.degree.cmp(&entry.degree) {
             std::cmp::Ordering::Greater => SHORT_GRACE,
             std::cmp::Ordering::Equal => return None,
             std::cmp::Ordering::Less => LONG_GRACE,
         };
         sighting
-            .step
-            .filter(|_| self.since(sighting.step_since) >= scaled(grace))
+            .degree
+            .filter(|_| self.since(sighting.degree_since) >= scaled(grace))
     }
 
     /// Returns whether a present finding explains those of the class `Effect`.

@@ -167,10 +167,10 @@ impl Repair {
         tasks: &Tasks,
     ) -> Result<Vec<SourceCell>, String> {
         match (&read.access, &self.peers) {
-            (DiskAccess::Local(disk), _) => {
-                let reading = disk.read_batch(read.cells.clone(), share_percent, tasks);
-                reading.await.map_err(|error| error.to_string())
-            }
+            (DiskAccess::Local(disk), _) => disk
+                .read_batch(read.cells.clone(), share_percent, tasks)
+                .await
+                .map_err(|error| error.to_string()),
             (DiskAccess::Remote, Some(peers)) => {
                 match peers
                     .read_source_cells(read.disk, &read.cells, share_percent)

@@ -106,8 +106,9 @@ impl Nodes {
     pub(super) fn get(&self, position: &ItemPosition) -> Result<Bytes, Error> {
         let mut windows = self.windows.borrow_mut();
         let mut take = |fits: fn(&Window, Range<usize>) -> bool| {
-            let is_wanted =
-                |one: &Window| one.volume == position.volume && fits(one, position.range());
+            let is_wanted = |window: &Window| {
+                window.volume == position.volume && fits(window, position.range())
+            };
             let index = windows.iter().position(is_wanted)?;
             windows.remove(index)
         };

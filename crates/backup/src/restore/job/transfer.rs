@@ -1,5 +1,5 @@
-//! Writes the blobs of several volumes at once. In each pipeline, one half downloads and decrypts the packs in order, while
-//! the other half writes the blobs that have arrived.
+//! Writes the blobs of several volumes at once. In each pipeline, one half downloads and decrypts the packs in order,
+//! while the other half writes the blobs that have arrived.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
