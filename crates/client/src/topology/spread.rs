@@ -43,7 +43,7 @@ pub(super) struct Spread {
     best: BTreeMap<PoolId, Concentration>,
     /// Concentration of each group, in the order of the topology.
     ratings: Vec<Option<Concentration>>,
-    poorly_spread: HashSet<PlacementGroupId>,
+    poorly_spread_groups: HashSet<PlacementGroupId>,
     retiring: Vec<PlacementGroupId>,
     filled_counts: BTreeMap<PoolId, usize>,
     active: BTreeMap<PoolId, Vec<PlacementGroupId>>,
@@ -75,7 +75,7 @@ impl Spread {
                 .zip(best)
                 .is_some_and(|(rating, best)| rating > *best);
             if is_poorly_spread {
-                spread.poorly_spread.insert(group.id);
+                spread.poorly_spread_groups.insert(group.id);
             }
             if group.is_retiring {
                 spread.retiring.push(group.id);
@@ -145,7 +145,7 @@ impl Layout {
     /// Whether the group's pool has groups that are spread better over nodes, hosts and zones. A poorly spread group
     /// gets new blobs only if nothing else can take them.
     pub fn is_poorly_spread(&self, id: PlacementGroupId) -> bool {
-        self.spread.poorly_spread.contains(&id)
+        self.spread.poorly_spread_groups.contains(&id)
     }
 
     /// Returns the number of shards on `members` that must be durable before a write is acknowledged.

@@ -301,14 +301,15 @@ impl Simulation<'_> {
             let started = Instant::now();
             let is_extended =
                 extend_pool(&self.meta, &layout, layout.topology().write_pool, &present).await?;
-            let marks = filling::marks(&layout, &|group| self.hardware.member_bytes(group));
+            let changes =
+                filling::flag_changes(&layout, &|group| self.hardware.member_bytes(group));
             self.report.record_call("planner", started);
             if is_extended {
                 self.topology.refresh().await?;
-            } else if marks.is_empty() || self.args.no_filling {
+            } else if changes.is_empty() || self.args.no_filling {
                 return Ok(());
             } else {
-                self.commit(&marks).await?;
+                self.commit(&changes).await?;
             }
         }
     }
