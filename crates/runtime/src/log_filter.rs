@@ -24,6 +24,7 @@ const CRATES: [&str; 7] = [
 #[rustfmt::skip]
 const RENAMED: &[(&str, &str)] = &[
     ("cairn::backup::everything::verify", "cairn_backup::verification"),
+    ("cairn_machine::supervisor::rest", "cairn_machine::supervisor::sleep"),
     ("cairn_admin::collect::blob_counts", "cairn_status::inspect::disks::blob_counts"),
     ("cairn_admin::inspect::blob_counts", "cairn_status::inspect::disks::blob_counts"),
     ("cairn_admin::commands::provision", "cairn_provisioning::apply"),

@@ -135,7 +135,7 @@ const ABSENCES: &[Absence] = &[
             Name::Segments(&["polling", "beat"]),
             Name::Segments(&["polling", "pause"]),
         ],
-        place: Place::Outside(&[
+        scope: Scope::Outside(&[
             "crates/runtime/",
             // A heartbeat, the two ends of the watch of a log, and a check within a transfer.
             "crates/server/src/roles/reporting.rs",
