@@ -24,7 +24,7 @@ def variants(name: str, file: str) -> set[str]:
 
 def enumerations() -> dict[str, set[str]]:
     routes = find(r'(?m)^\s+(?:GET|POST)\s+"([^"]*)"\s+\w+\s+=>', "crates/console/src/**/*.rs")
-    workers = find(r'\.spawn\w*\(\s*"([^"]+)"', "crates/process/src/workers.rs", "crates/workers/src/lib.rs")
+    workers = find(r'\.spawn\w*\(\s*"([^"]+)"', "crates/startup/src/workers.rs", "crates/workers/src/lib.rs")
     slots = (path for path in REPOSITORY.glob("crates/*/src/**/*.rs") if re.search(SLOTS, path.read_text()))
     signatures = "crates/s3/src/auth.rs"
     return {

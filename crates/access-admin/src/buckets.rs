@@ -6,8 +6,8 @@ mod quota;
 use std::sync::Arc;
 
 use cairn_admin_api::ChangeError;
-use cairn_client::settings::BucketWithSettings;
-use cairn_client::{Buckets, MutateError, QueryError};
+use cairn_cluster_client::settings::BucketWithSettings;
+use cairn_cluster_client::{Buckets, MutateError, QueryError};
 use cairn_policy::CanonicalId;
 use cairn_policy::public_access::PublicAccessBlock;
 use cairn_s3::dialect::Dialect;

@@ -21,8 +21,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cairn_admin_api::ChangeError;
-use cairn_client::settings::BucketWithSettings;
-use cairn_client::{Buckets, QueryError};
+use cairn_cluster_client::settings::BucketWithSettings;
+use cairn_cluster_client::{Buckets, QueryError};
 use cairn_identity::IdentityService;
 use cairn_policy::Action;
 use cairn_policy::authorization::{BucketFacts, ObjectFacts};

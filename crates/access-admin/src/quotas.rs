@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_admin_api::ChangeError;
-use cairn_client::{Buckets, QueryError, Quotas};
+use cairn_cluster_client::{Buckets, QueryError, Quotas};
 use cairn_types::account::CanonicalId;
 use cairn_types::id::Epoch;
 use cairn_types::namespace::IDENTITY_VERSION;

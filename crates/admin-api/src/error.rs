@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_identity::IdentityError;
 use cairn_keys::KeyError;
 use cairn_s3_client::Cause;

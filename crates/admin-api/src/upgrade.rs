@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_client::MetaClient;
+use cairn_cluster_client::MetaClient;
 use futures::future::BoxFuture;
 use tokio::time::timeout;
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 use cairn_access_admin::quotas;
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::ConsumerStatus;
-use cairn_client::{AllGroups, Buckets, QueryError, Quotas, RepeatedQueries, TopologyCache};
+use cairn_cluster_client::{
+    AllGroups, Buckets, QueryError, Quotas, RepeatedQueries, TopologyCache,
+};
 use cairn_identity::Topic;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, WatchedGroups};
 use cairn_runtime::metrics::gauge_value;

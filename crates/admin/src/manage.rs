@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use cairn_admin_api::status::ServerStatus;
 use cairn_admin_api::{ChangeError, upgrade};
-use cairn_client::topology::Layout;
-use cairn_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCache};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCache};
 use cairn_status::inspect::metadata::query::{all_groups, query_meta_nodes};
 use cairn_status::inspect::metadata::report::GroupView;
 use cairn_types::id::GroupId;

@@ -29,7 +29,7 @@ pub(crate) enum Error {
     Removed,
     /// The running metadata does not reply.
     #[error("read the metadata")]
-    Query(#[from] cairn_client::QueryError),
+    Query(#[from] cairn_cluster_client::QueryError),
     /// A blob cannot be read from the disks.
     #[error("read an object")]
     Read(#[from] cairn_engine::ReadError),

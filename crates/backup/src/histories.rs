@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_census::history::{Cause, History};
-use cairn_client::{MetaClient, TopologyCache, WorkRecords};
+use cairn_cluster_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_types::namespace::{Control, MaintenanceMutation, QUIET_VERSION};
 use futures::future::BoxFuture;
 

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Blobs, MetaClient, ShardClient, TopologyCache};
+use cairn_cluster_client::{Blobs, MetaClient, ShardClient, TopologyCache};
 use cairn_crypto::KeyRing;
 use cairn_meta::{BackupConfig, BackupStore};
 use cairn_runtime::Tasks;

@@ -26,7 +26,7 @@ use std::time::Duration;
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::partial_restore::{ListRequest, Listing, Step, StepRequest};
 use cairn_census::Surveyor;
-use cairn_client::Blobs;
+use cairn_cluster_client::Blobs;
 use cairn_runtime::{Mutex, Tasks};
 use futures::FutureExt;
 use futures::future::BoxFuture;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::backup::NO_DESTINATION;
 use cairn_admin_api::status::BackupView;
-use cairn_client::meta::HostedKind;
+use cairn_cluster_client::meta::HostedKind;
 use cairn_meta::{HostedService, Meta};
 use futures::future::BoxFuture;
 

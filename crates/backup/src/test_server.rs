@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_admin_api::status::FullBackup;
-use cairn_client::{Buckets, MetaClient, ShardClient, TopologyCache};
+use cairn_cluster_client::{Buckets, MetaClient, ShardClient, TopologyCache};
 use cairn_crypto::KeyRing;
 use cairn_engine::{
     Config, DeclaredChecksums, Dependencies, Engine, ObjectMetadata, Source, StageOptions, Target,

@@ -8,8 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use cairn_client::QueryError;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::QueryError;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::digest::{BlobDigest, Digest, MAX_LISTED_BLOBS, Selection, ShardDigest};
 use cairn_types::id::{BlobId, GroupId, PlacementGroupId};

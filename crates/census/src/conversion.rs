@@ -8,8 +8,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use cairn_client::topology::Layout;
-use cairn_client::{Blobs, MutateError, QueryError, ShardClient, WorkRecords};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{Blobs, MutateError, QueryError, ShardClient, WorkRecords};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{BlobId, GroupId, PlacementGroupId, PoolId};
 use cairn_types::namespace::data::BlobEntry;

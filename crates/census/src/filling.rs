@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::Pool;
 use cairn_types::id::PlacementGroupId;
 use cairn_types::namespace::MaintenanceMutation;

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_client::{MutateError, QueryError, WorkRecords};
+use cairn_cluster_client::{MutateError, QueryError, WorkRecords};
 use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 

@@ -4,9 +4,9 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::shards::ShardSummary;
-use cairn_client::topology::Layout;
-use cairn_client::{ShardClient, ShardError};
+use cairn_cluster_client::shards::ShardSummary;
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{ShardClient, ShardError};
 use cairn_erasure::Geometry;
 use cairn_runtime::{Mutex, timer_now};
 use cairn_types::cluster::DiskHealth;

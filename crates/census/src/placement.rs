@@ -10,8 +10,8 @@ mod tests;
 
 use std::collections::HashMap;
 
-use cairn_client::shards::DiskSummary;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::shards::DiskSummary;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::{DiskHealth, PlacementGroup, Profile};
 use cairn_types::id::{DiskId, PlacementGroupId};
 use cairn_types::storage_class::disk_class_name;

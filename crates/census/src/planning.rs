@@ -6,9 +6,9 @@
 
 use std::collections::HashMap;
 
-use cairn_client::topology::Layout;
-use cairn_client::topology::pools::{self, TopologyConflicts};
-use cairn_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCache};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::topology::pools::{self, TopologyConflicts};
+use cairn_cluster_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCache};
 use cairn_erasure::geometry::DEFAULT_CELL_LEN;
 pub use cairn_erasure::placement::default_profile;
 use cairn_erasure::placement::{

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use cairn_client::topology::{Layout, pools};
+use cairn_cluster_client::topology::{Layout, pools};
 pub use cairn_erasure::placement::Protection;
 use cairn_erasure::placement::{Candidate, default_profile, fitting_profile};
 use cairn_types::cluster::Profile;

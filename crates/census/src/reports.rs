@@ -6,7 +6,7 @@ mod rounded;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use serde::{Deserialize, Serialize};
 
 pub use rounded::RoundedGroups;

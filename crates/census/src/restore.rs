@@ -9,7 +9,7 @@
 //! The end has a record of its own, so that a late write of a deposed leader cannot undo it.
 
 use bytes::Bytes;
-use cairn_client::{MutateError, QueryError, WorkRecords};
+use cairn_cluster_client::{MutateError, QueryError, WorkRecords};
 use cairn_types::cluster::Topology;
 use cairn_types::id::PlacementGroupId;
 use cairn_types::namespace::WorkRecord;

@@ -6,7 +6,7 @@
 
 use std::cmp::Reverse;
 
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::{Controls, Pool};
 use cairn_types::id::PlacementGroupId;
 

@@ -3,9 +3,9 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use cairn_client::shards::ShardSummary;
-use cairn_client::topology::Layout;
-use cairn_client::{QueryError, TopologyCache};
+use cairn_cluster_client::shards::ShardSummary;
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{QueryError, TopologyCache};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{BlobId, DiskId, GroupId, PlacementGroupId};
 use cairn_types::namespace::data::BlobEntry;

@@ -1,7 +1,7 @@
 //! Mapping of storage classes to pools and cold tiers. Each function is safe to repeat after an error.
 
-use cairn_client::topology::pools::{self, TopologyConflicts};
-use cairn_client::{
+use cairn_cluster_client::topology::pools::{self, TopologyConflicts};
+use cairn_cluster_client::{
     Buckets, MetaClient, MutateError, QueryError, Schedule, ShardClient, TopologyCache,
 };
 use cairn_erasure::geometry::DEFAULT_CELL_LEN;

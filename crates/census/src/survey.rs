@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
-use cairn_client::topology::Layout;
-use cairn_client::{Blobs, QueryError, ShardClient};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{Blobs, QueryError, ShardClient};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{BlobId, DiskId, GroupId, PlacementGroupId};
 use cairn_types::namespace::data::BlobEntry;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_client::{Buckets, QueryError};
+use cairn_cluster_client::{Buckets, QueryError};
 use cairn_types::id::Epoch;
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{BlobHolder, Counters};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_client::{Blobs, Buckets, MetaClient, QueryError};
+use cairn_cluster_client::{Blobs, Buckets, MetaClient, QueryError};
 use cairn_runtime::Mutex;
 use cairn_types::id::GroupId;
 

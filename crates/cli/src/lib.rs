@@ -1,6 +1,6 @@
 //! The command line: its arguments, `cairn admin`, `cairn healthcheck`, and the manual pages.
 //!
-//! The commands that run a server or open its files are in the crates `machine`, `backup` and
+//! The commands that run a server or open its files are in the crates `single-server`, `backup` and
 //! `server`.
 //!
 //! # Modules

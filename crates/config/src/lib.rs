@@ -5,7 +5,7 @@
 //! Unknown settings are errors, in the file and in the environment: a failed start is better than a
 //! setting that is silently ignored. The module `settings` describes how to add a setting.
 //!
-//! The settings are plain values, so this crate needs only low crates. `cairn_process::settings`
+//! The settings are plain values, so this crate needs only low crates. `cairn_startup::settings`
 //! converts them to the types of the crates that they configure.
 //!
 //! # Modules

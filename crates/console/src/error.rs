@@ -4,7 +4,7 @@ use std::fmt::{self, Display};
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
-use cairn_client::QueryError;
+use cairn_cluster_client::QueryError;
 use cairn_gateway::ApiError;
 use cairn_identity::IdentityError;
 use cairn_s3_client::{Cause, PresignError, Response};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cairn_admin::Admin;
-use cairn_client::{Buckets, MetaClient};
+use cairn_cluster_client::{Buckets, MetaClient};
 use cairn_federation::Federation;
 use cairn_gateway::Gateway;
 use cairn_identity::IdentityService;

@@ -12,7 +12,7 @@
 
 use std::time::Duration;
 
-use cairn_client::{Blobs, ShardClient, ShardErrorKind};
+use cairn_cluster_client::{Blobs, ShardClient, ShardErrorKind};
 use cairn_runtime::metrics::Counter;
 use cairn_runtime::{Backoff, Tasks};
 use cairn_types::id::{BlobId, DiskId, GroupId};

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{
+use cairn_cluster_client::{
     Blobs, Buckets, Indexed, MetaClient, MutateError, Objects, ShardClient, TopologyCache, Uploads,
 };
 use cairn_runtime::metrics::Counter;

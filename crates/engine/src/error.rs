@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use cairn_client::{MutateError, QueryError, ShardError};
+use cairn_cluster_client::{MutateError, QueryError, ShardError};
 use cairn_crypto::body::DecryptError;
 use cairn_types::id::BlobId;
 use cairn_types::namespace::Refusal;

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use cairn_client::topology::Layout;
-use cairn_client::topology::pools::{self, TopologyConflicts};
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::topology::pools::{self, TopologyConflicts};
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_runtime::phases::{self, Phase};
 use cairn_runtime::{Mutex, random};
 use cairn_types::namespace::RootMutation;

@@ -5,7 +5,7 @@ mod ranking;
 
 use std::collections::BTreeSet;
 
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::{Disk, PlacementGroup, Pool, Profile};
 use cairn_types::id::{DiskId, NodeId, PoolId};
 use cairn_types::storage_class::StorageClass;
@@ -87,7 +87,7 @@ pub(crate) trait DiskStates {
     fn live_bytes(&self, disk: DiskId) -> u64;
 }
 
-impl DiskStates for cairn_client::ShardClient {
+impl DiskStates for cairn_cluster_client::ShardClient {
     fn is_writable(&self, disk: DiskId) -> bool {
         self.is_writable(disk)
     }

@@ -20,7 +20,7 @@ mod stripe;
 
 use std::sync::Arc;
 
-use cairn_client::{Indexed, MutateError};
+use cairn_cluster_client::{Indexed, MutateError};
 use cairn_crypto::DataKey;
 use cairn_crypto::body::BodyKey;
 use cairn_types::checksum::{Checksum, ObjectChecksum};

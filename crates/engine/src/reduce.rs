@@ -22,7 +22,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::shards::Decoding;
+use cairn_cluster_client::shards::Decoding;
 use cairn_compute::{DecodeError, Encoding, LengthError, Operation, Output, Reduction};
 use cairn_crypto::DataKey;
 use cairn_runtime::phases;

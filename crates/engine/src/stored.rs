@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::ops::Range;
 
-use cairn_client::{Blobs, MutateError, RestoreAttempt, Schedule};
+use cairn_cluster_client::{Blobs, MutateError, RestoreAttempt, Schedule};
 use cairn_types::encryption::encrypted_len;
 use cairn_types::id::{BlobId, BucketId, GroupId};
 use cairn_types::namespace::Refusal;

@@ -1,6 +1,6 @@
 //! Headers of objects for MinIO's records. Feeds do not store them, so they are read at delivery.
 
-use cairn_client::{Objects, QueryError};
+use cairn_cluster_client::{Objects, QueryError};
 use cairn_types::name::BucketName;
 use cairn_types::object::ObjectHeaders;
 use cairn_types::version::NamedVersion;

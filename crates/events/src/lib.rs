@@ -31,7 +31,7 @@ use std::hash::RandomState;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use cairn_client::{Buckets, Feeds, MetaClient};
+use cairn_cluster_client::{Buckets, Feeds, MetaClient};
 use cairn_feed::Handler;
 use cairn_identity::{IdentityService, PushEndpoint};
 use cairn_remote::AddressGuard;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::Feeds;
+use cairn_cluster_client::Feeds;
 use cairn_runtime::metrics::Counter;
 use cairn_runtime::{Metrics, Mutex, Tasks, error_chain};
 use cairn_types::id::GroupId;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Awaited, Changes};
+use cairn_cluster_client::{Awaited, Changes};
 use cairn_runtime::{error_chain, timer_now};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::feed::{Consumer, ConsumerId, ConsumerKind, ConsumerPage, LEASE_TIME};

@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Feeds, MetaClient, QueryError, RootGroup};
+use cairn_cluster_client::{Feeds, MetaClient, QueryError, RootGroup};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, WatchedGroups};
 use cairn_runtime::{SharedClock, Tasks, random};
 use cairn_types::id::GroupId;

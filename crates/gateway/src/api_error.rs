@@ -2,7 +2,7 @@
 
 use std::panic::AssertUnwindSafe;
 
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_engine::{ReadError, StageError};
 use cairn_identity::IdentityError;
 use cairn_keys::KeyError;

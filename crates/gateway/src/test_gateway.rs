@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Buckets, MetaClient, ShardClient, TopologyCache};
+use cairn_cluster_client::{Buckets, MetaClient, ShardClient, TopologyCache};
 use cairn_engine::{Config, Dependencies, Engine};
 use cairn_events::{Notifier, NotifierConfig};
 use cairn_federation::{Federation, FederationConfig};

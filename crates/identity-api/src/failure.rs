@@ -1,6 +1,6 @@
 //! Error codes for denials, and for the failures of lower layers.
 
-use cairn_client::MutateError;
+use cairn_cluster_client::MutateError;
 use cairn_identity::{IdentityError, LookupError};
 use cairn_policy::{Action, Identity};
 use cairn_runtime::error_chain;

@@ -9,7 +9,7 @@ mod update;
 use std::fmt;
 use std::sync::Arc;
 
-use cairn_client::Identities;
+use cairn_cluster_client::Identities;
 use cairn_policy::Convention;
 use cairn_types::account::{AccessKeyId, CanonicalId};
 use cairn_types::id::Epoch;

@@ -1,6 +1,6 @@
 //! Errors. None contains a secret or a token.
 
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_keys::KeyError;
 
 use crate::Kind;

@@ -15,7 +15,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use cairn_client::{IdentityFollower, MetaClient};
+use cairn_cluster_client::{IdentityFollower, MetaClient};
 use cairn_keys::{ClusterKeys, Keys};
 use cairn_policy::{Convention, Credential, Identity, SecretKey};
 use cairn_runtime::Tasks;

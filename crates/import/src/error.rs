@@ -2,7 +2,7 @@
 
 use std::io;
 
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_engine::StageError;
 use cairn_runtime::error_chain;
 use cairn_s3_client::{Error as RequestError, Rejection};

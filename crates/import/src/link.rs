@@ -132,7 +132,7 @@ impl Link {
         self.importer.engine.buckets().meta().clock().now()
     }
 
-    pub(crate) fn objects(&self) -> &cairn_client::Objects {
+    pub(crate) fn objects(&self) -> &cairn_cluster_client::Objects {
         self.importer.engine.objects()
     }
 

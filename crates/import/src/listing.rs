@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_client::objects::ObjectPage;
-use cairn_client::versions::VersionPage;
+use cairn_cluster_client::objects::ObjectPage;
+use cairn_cluster_client::versions::VersionPage;
 use cairn_s3_client::Version;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{

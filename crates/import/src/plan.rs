@@ -1,7 +1,7 @@
 //! Dry run of an import: the buckets of a source, and what would become of their settings.
 
-use cairn_client::QueryError;
-use cairn_client::settings::BucketWithSettings;
+use cairn_cluster_client::QueryError;
+use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_engine::Engine;
 use cairn_s3_client::{Client, Request};
 use cairn_types::name::BucketName;

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use cairn_client::QueryError;
+use cairn_cluster_client::QueryError;
 use cairn_s3::date::parse_http_date;
 use cairn_s3_client::{ByteStream, Object, Version};
 use cairn_types::name::ObjectKey;

@@ -16,8 +16,8 @@ mod xml;
 
 use std::sync::{Arc, OnceLock};
 
-use cairn_client::settings::BucketWithSettings;
-use cairn_client::{QueryError, SealedKeys};
+use cairn_cluster_client::settings::BucketWithSettings;
+use cairn_cluster_client::{QueryError, SealedKeys};
 use cairn_engine::Engine;
 use cairn_policy::CanonicalId;
 use cairn_s3::xml::encryption::write_encryption;

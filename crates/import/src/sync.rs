@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use cairn_client::MutateError;
+use cairn_cluster_client::MutateError;
 use cairn_runtime::random;
 use cairn_s3_client::Version;
 use cairn_types::id::{Order, VersionId};

@@ -8,7 +8,7 @@ mod provider;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_client::{MetaClient, MutateError, SealedKeys};
+use cairn_cluster_client::{MetaClient, MutateError, SealedKeys};
 use cairn_crypto::package::sealed_under;
 use cairn_crypto::{KeyRing, MasterKey, OpenError, Purpose};
 use cairn_runtime::{Secret, random};

@@ -1,6 +1,6 @@
 //! Errors of key management. No error contains key material.
 
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_crypto::KeyId;
 use cairn_types::encryption::ClusterKey;
 use cairn_types::key_names::IDENTITY_KEY;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_client::{MetaClient, SealedKeys};
+use cairn_cluster_client::{MetaClient, SealedKeys};
 use cairn_crypto::{DataKey, WrappingKey};
 use cairn_runtime::Metrics;
 use cairn_types::encryption::{Encryption, EncryptionMode};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cairn_admin_api::status::{Finding, FindingKind, FullBackup, MasterKeyState, MasterKeyStatus};
-use cairn_client::meta::MetaBackup;
+use cairn_cluster_client::meta::MetaBackup;
 use cairn_crypto::KeyId;
 use cairn_runtime::Mutex;
 

@@ -1,7 +1,7 @@
 //! Decides from the key ids of all processes which master key is used for what. Does no I/O.
 
 use cairn_admin_api::status::{MasterKeyState, MasterKeyStatus};
-use cairn_client::reports::{ListedProcess, ProcessList, Role};
+use cairn_cluster_client::reports::{ListedProcess, ProcessList, Role};
 use cairn_crypto::KeyId;
 
 use super::secrets::SecretCounts;
@@ -188,7 +188,7 @@ impl KeyHolders {
 
 #[cfg(test)]
 mod tests {
-    use cairn_client::reports::ProcessReport;
+    use cairn_cluster_client::reports::ProcessReport;
     use cairn_types::id::NodeId;
 
     use super::*;

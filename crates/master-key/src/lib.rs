@@ -11,7 +11,7 @@
 //! - A key is unused once it seals no secret, no process has had it first for a while, and the newest backups
 //!   work without it.
 //!
-//! The files of master keys are handled by `cairn_process::keys`.
+//! The files of master keys are handled by `cairn_startup::keys`.
 //!
 //! # Modules
 //!
@@ -30,8 +30,8 @@ mod unreadable;
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
-use cairn_client::reports::{ProcessList, ProcessReport, Role};
-use cairn_client::{Accounts, Identities, MetaClient, Reports};
+use cairn_cluster_client::reports::{ProcessList, ProcessReport, Role};
+use cairn_cluster_client::{Accounts, Identities, MetaClient, Reports};
 use cairn_crypto::{KeyId, KeyRing, MasterKey};
 use cairn_types::encryption::ClusterKey;
 use futures::future::BoxFuture;

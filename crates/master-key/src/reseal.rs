@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Accounts, IdentityCache};
+use cairn_cluster_client::{Accounts, IdentityCache};
 use cairn_crypto::package::sealed_under;
 use cairn_crypto::{KeyRing, MasterKey, Purpose};
 use cairn_keys::ClusterKeys;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cairn_client::{Identities, MetaClient};
+use cairn_cluster_client::{Identities, MetaClient};
 use cairn_crypto::package::sealed_under;
 use cairn_crypto::{KeyId, KeyRing};
 use cairn_keys::{ClusterKeys, KeyError};

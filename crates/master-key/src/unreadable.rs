@@ -3,7 +3,7 @@
 use std::fmt;
 
 use cairn_admin_api::units::counted;
-use cairn_client::Identities;
+use cairn_cluster_client::Identities;
 use cairn_crypto::{KeyId, KeyRing};
 use cairn_types::encryption::ClusterKey;
 use cairn_types::key_names::IDENTITY_KEY;

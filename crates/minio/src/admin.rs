@@ -18,7 +18,7 @@ mod trace;
 mod users;
 
 use bytes::Bytes;
-use cairn_client::Buckets;
+use cairn_cluster_client::Buckets;
 use cairn_identity::{
     AccessKey, DEFAULT_ACCOUNT, Directory, IdentityError, IdentityService, Signer, Transaction,
 };

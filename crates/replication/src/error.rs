@@ -1,6 +1,6 @@
 //! Errors, and the decision whether a failed copy is retried.
 
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_engine::ReadError;
 use cairn_keys::KeyError;
 use cairn_runtime::error_chain;

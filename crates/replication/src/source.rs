@@ -4,9 +4,9 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use cairn_client::QueryError;
-use cairn_client::settings::BucketWithSettings;
-use cairn_client::versions::VersionPage;
+use cairn_cluster_client::QueryError;
+use cairn_cluster_client::settings::BucketWithSettings;
+use cairn_cluster_client::versions::VersionPage;
 use cairn_crypto::DataKey;
 use cairn_engine::{Download, stored_bodies};
 use cairn_policy::ownership::Ownership;

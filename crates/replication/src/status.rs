@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_client::Buckets;
+use cairn_cluster_client::Buckets;
 use cairn_types::id::GroupId;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::feed::{Batch, Consumer, ConsumerKind, Progress};

@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use cairn_client::Buckets;
+use cairn_cluster_client::Buckets;
 use cairn_s3::replication::Configuration;
 use cairn_types::namespace::feed::{ConsumerId, ConsumerKind};
 use cairn_types::namespace::root::BucketEntry;

@@ -16,7 +16,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Buckets, Feeds};
+use cairn_cluster_client::{Buckets, Feeds};
 use cairn_feed::Handler;
 use cairn_runtime::{Metrics, Mutex, SharedClock, Tasks};
 use cairn_s3::dialect::Dialect;

@@ -1,7 +1,7 @@
 //! gRPC transport between Cairn processes. Independent of the content of the messages.
 //!
-//! The crate `client` calls the services in `meta::service` and `storage::service`. `meta` also
-//! calls other metadata nodes, for Raft. Calls travel over sockets, or reach the same services
+//! The crate `cluster-client` calls the services in `meta::service` and `storage::service`. `meta`
+//! also calls other metadata nodes, for Raft. Calls travel over sockets, or reach the same services
 //! within one process (`in_process`). Those that carry object data have a codec of their own
 //! (`bulk`).
 //!

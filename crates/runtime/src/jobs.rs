@@ -56,7 +56,7 @@ pub enum DiskNeed {
     KeptAwake,
 }
 
-/// Metadata groups whose changes give a job its work. The crate `client` has the implementations.
+/// Metadata groups whose changes give a job its work. The crate `cluster-client` has the implementations.
 pub trait WatchedGroups: Send {
     /// Whether any group is watched.
     const IS_WATCHING: bool = true;

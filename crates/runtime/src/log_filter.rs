@@ -24,7 +24,7 @@ const CRATES: [&str; 7] = [
 #[rustfmt::skip]
 const RENAMED: &[(&str, &str)] = &[
     ("cairn::backup::everything::verify", "cairn_backup::verification"),
-    ("cairn_machine::supervisor::rest", "cairn_machine::supervisor::sleep"),
+    ("cairn_machine::supervisor::rest", "cairn_single_server::supervisor::sleep"),
     ("cairn_admin::collect::blob_counts", "cairn_status::inspect::disks::blob_counts"),
     ("cairn_admin::inspect::blob_counts", "cairn_status::inspect::disks::blob_counts"),
     ("cairn_admin::commands::provision", "cairn_provisioning::apply"),
@@ -33,33 +33,33 @@ const RENAMED: &[(&str, &str)] = &[
     ("cairn_admin::listener::api", "cairn_provisioning::api"),
     ("cairn_admin::quotas::metrics", "cairn_admin::gauges::quotas"),
     ("cairn::backup::everything", "cairn_backup::schedule"),
-    ("cairn::dev::serve", "cairn_machine::start"),
-    ("cairn::directories::records", "cairn_machine::directories::presence"),
-    ("cairn::roles::registration", "cairn_process::nodes::registration"),
+    ("cairn::dev::serve", "cairn_single_server::start"),
+    ("cairn::directories::records", "cairn_single_server::directories::presence"),
+    ("cairn::roles::registration", "cairn_startup::nodes::registration"),
     ("cairn::abandoned_uploads", "cairn_status::inspect::buckets::upload_search"),
     ("cairn::backup", "cairn_backup::metadata"),
-    ("cairn::certificate", "cairn_process::certificate"),
-    ("cairn::clients", "cairn_process::system::shutdown"),
-    ("cairn::clients", "cairn_process::system::sockets"),
+    ("cairn::certificate", "cairn_startup::certificate"),
+    ("cairn::clients", "cairn_startup::system::shutdown"),
+    ("cairn::clients", "cairn_startup::system::sockets"),
     ("cairn::config", "cairn_config"),
-    ("cairn::dev", "cairn_machine::start"),
-    ("cairn::directories", "cairn_machine::directories"),
-    ("cairn::encryption", "cairn_process::keys::cluster_keys"),
+    ("cairn::dev", "cairn_single_server::start"),
+    ("cairn::directories", "cairn_single_server::directories"),
+    ("cairn::encryption", "cairn_startup::keys::cluster_keys"),
     ("cairn::history", "cairn_backup::histories"),
-    ("cairn::machine", "cairn_machine::supervisor"),
-    ("cairn::master_key", "cairn_process::keys::master_key"),
-    ("cairn::meta_resources", "cairn_process::settings::nodes"),
-    ("cairn::monitoring", "cairn_process::monitoring"),
-    ("cairn::open_files", "cairn_process::system::open_files"),
-    ("cairn::polling", "cairn_process::system::polling"),
-    ("cairn::processor", "cairn_process::system::processor"),
+    ("cairn::machine", "cairn_single_server::supervisor"),
+    ("cairn::master_key", "cairn_startup::keys::master_key"),
+    ("cairn::meta_resources", "cairn_startup::settings::nodes"),
+    ("cairn::monitoring", "cairn_startup::monitoring"),
+    ("cairn::open_files", "cairn_startup::system::open_files"),
+    ("cairn::polling", "cairn_startup::system::polling"),
+    ("cairn::processor", "cairn_startup::system::processor"),
     ("cairn::provisioning", "cairn_provisioning::run"),
-    ("cairn::remotes", "cairn_process::clients::remotes"),
-    ("cairn::replicas", "cairn_machine::replicas"),
+    ("cairn::remotes", "cairn_startup::clients::remotes"),
+    ("cairn::replicas", "cairn_single_server::replicas"),
     ("cairn::salvage", "cairn_backup::restore::salvage"),
-    ("cairn::testing", "cairn_machine::test_controls"),
-    ("cairn::websites", "cairn_process::gateway::websites"),
-    ("cairn::workers", "cairn_process::workers"),
+    ("cairn::testing", "cairn_single_server::test_controls"),
+    ("cairn::websites", "cairn_startup::gateway::websites"),
+    ("cairn::workers", "cairn_startup::workers"),
     ("cairn_admin::alerts", "cairn_status::alerts"),
     ("cairn_admin::bucket_metrics", "cairn_admin::gauges"),
     ("cairn_admin::buckets", "cairn_access_admin::buckets"),
@@ -87,6 +87,9 @@ const RENAMED: &[(&str, &str)] = &[
     ("cairn_logging", "cairn_request_log"),
     ("cairn_quota", "cairn_gateway::rate_limit::limiter"),
     ("cairn_remote::bucket", "cairn_s3_client::bucket"),
+    ("cairn_client", "cairn_cluster_client"),
+    ("cairn_machine", "cairn_single_server"),
+    ("cairn_process", "cairn_startup"),
 ];
 
 /// Converts a filter to the syntax of `EnvFilter`. Removes spaces, translates level names from other programs
@@ -215,7 +218,7 @@ mod tests {
             ),
             (
                 "info,cairn::replicas::voters=debug",
-                "cairn_machine::replicas::voters=debug,",
+                "cairn_single_server::replicas::voters=debug,",
             ),
             (
                 "info,cairn_admin::feeds::metrics::a",
@@ -225,6 +228,28 @@ mod tests {
             ("off,cairn_kms::body[a]=warn", "cairn_crypto::body[a]=warn,"),
         ] {
             assert_eq!(with_renamed_modules(filter), format!("{added}{filter}"));
+        }
+    }
+
+    #[test]
+    fn former_names_select_the_renamed_crates() {
+        for (filter, added) in [
+            ("info,cairn_client=debug", "cairn_cluster_client=debug"),
+            ("cairn_client::meta=off", "cairn_cluster_client::meta=off"),
+            ("cairn_machine", "cairn_single_server"),
+            (
+                "cairn_machine::replicas=warn",
+                "cairn_single_server::replicas=warn",
+            ),
+            ("cairn_process=trace", "cairn_startup=trace"),
+            ("cairn_process::keys[a]=off", "cairn_startup::keys[a]=off"),
+            ("cairn::certificate=off", "cairn_startup::certificate=off"),
+        ] {
+            let extended = with_renamed_modules(filter);
+            assert!(
+                extended.split(',').any(|directive| directive == added),
+                "{extended}"
+            );
         }
     }
 

@@ -8,9 +8,9 @@ use cairn_cli::arguments::ControllerArguments;
 use cairn_config::{Aliases, Config, Environment, RootKeys};
 use cairn_controller::{ApiServer, Controller, Options, Store};
 use cairn_policy::SecretKey;
-use cairn_process::settings;
-use cairn_process::system::shutdown::EXIT_TIMEOUT;
-use cairn_process::system::signals::Signals;
+use cairn_startup::settings;
+use cairn_startup::system::shutdown::EXIT_TIMEOUT;
+use cairn_startup::system::signals::Signals;
 use futures::StreamExt;
 
 /// Runs the controller until SIGTERM or SIGINT.

@@ -1,9 +1,9 @@
 //! The command `cairn`: the dispatch of its commands, and the three roles of a cluster with their
 //! composition.
 //!
-//! A single server (`cairn serve`, `cairn dev`) is in `cairn-machine`. The parts that both a single
-//! server and a role start are in `cairn-process`. Arguments and the operator's commands are in
-//! `cairn-cli`.
+//! A single server (`cairn serve`, `cairn dev`) is in `cairn-single-server`. The parts that both a
+//! single server and a role start are in `cairn-startup`. Arguments and the operator's commands are
+//! in `cairn-cli`.
 //!
 //! This is a library, because Cargo compiles a library at the same time as its dependencies, but a
 //! binary only after them.
@@ -30,8 +30,8 @@ use cairn_cli::arguments::{Arguments, Command};
 use cairn_cli::manual;
 use cairn_cli::operator::{self, ServerCommands};
 use cairn_config::Role;
-use cairn_machine::{start, test_controls};
-use cairn_process::system::umask;
+use cairn_single_server::{start, test_controls};
+use cairn_startup::system::umask;
 
 pub use roles::RoleSetup;
 

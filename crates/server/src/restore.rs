@@ -15,14 +15,14 @@ use cairn_cli::arguments::{
 };
 use cairn_cli::operator::{block_on, print};
 use cairn_config::{Config, Environment, Member, Role};
-use cairn_machine::directories::{check_one_history, ellipsis};
-use cairn_machine::replicas::move_aside;
 use cairn_meta::RestoreTarget;
-use cairn_process::keys::master_key::existing_keys;
-use cairn_process::restore;
-use cairn_process::settings::backup;
-use cairn_process::system::shutdown;
 use cairn_runtime::Tasks;
+use cairn_single_server::directories::{check_one_history, ellipsis};
+use cairn_single_server::replicas::move_aside;
+use cairn_startup::keys::master_key::existing_keys;
+use cairn_startup::restore;
+use cairn_startup::settings::backup;
+use cairn_startup::system::shutdown;
 
 use crate::roles::{check_members_are_new, check_nobody_runs, offered_disks};
 
@@ -44,13 +44,13 @@ pub(super) fn everything(arguments: &FullRestoreArguments) -> Result<()> {
         config.cluster.master_key_file.clone_from(file);
     }
     if arguments.list || !arguments.directories.is_empty() || config.cluster.members.is_empty() {
-        return cairn_machine::restore::run(arguments, config, &environment);
+        return cairn_single_server::restore::run(arguments, config, &environment);
     }
     config.check_role(Role::Meta)?;
     let keys = existing_keys(&config, &environment, &[])?;
     let point = arguments.point.as_deref();
     let source = restore::source(&config.backup, keys.as_ref(), point, restore::print)?;
-    cairn_process::system::open_files::raise();
+    cairn_startup::system::open_files::raise();
     let node = &config.node;
     let target = new_target(&config.meta.directory, node.name.clone(), node.advertised());
     let runtime = node.runtime().context("start the runtime")?;
@@ -80,7 +80,7 @@ pub(super) fn run(
     json: bool,
     arguments: &RestoreArguments,
 ) -> Result<()> {
-    cairn_process::system::umask::restrict_umask();
+    cairn_startup::system::umask::restrict_umask();
     ensure!(
         target.cluster.is_none() && target.console_address.is_none(),
         "restore-metadata works on files: name the configuration of one metadata node with --config, or the \

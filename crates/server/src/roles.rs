@@ -24,27 +24,27 @@ use anyhow::{Context, Result};
 use cairn_admin::Admin;
 use cairn_admin::listener::{AdminListener, Probe};
 use cairn_admin_api::status::{NotReadyReason, Readiness};
-use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
-use cairn_client::reports::WriteHealth;
-use cairn_client::{MetaClient, Peers, TopologyCache};
+use cairn_cluster_client::meta::DEFAULT_REQUEST_TIMEOUT;
+use cairn_cluster_client::reports::WriteHealth;
+use cairn_cluster_client::{MetaClient, Peers, TopologyCache};
 use cairn_config::{Config, Environment, Role, RootKeys};
 use cairn_federation::Federation;
-use cairn_process::clients::Clients;
-use cairn_process::clients::remotes::Remotes;
-use cairn_process::context::ProcessContext;
-use cairn_process::gateway::web_pages::WebPages;
-use cairn_process::keys::master_key::Secrets;
-use cairn_process::monitoring::MonitoredProcess;
-use cairn_process::nodes::registration::load_topology;
-use cairn_process::services::Services;
-use cairn_process::settings;
-use cairn_process::system::shutdown::{self, EXIT_TIMEOUT};
-use cairn_process::system::signals::{Signals, StopSignals};
-use cairn_process::system::sockets;
 use cairn_request_log::AuditLog;
 use cairn_rpc::identity::CallerIdentity;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{Metrics, Mutex, SharedClock, SystemClock, Tasks};
+use cairn_startup::clients::Clients;
+use cairn_startup::clients::remotes::Remotes;
+use cairn_startup::context::ProcessContext;
+use cairn_startup::gateway::web_pages::WebPages;
+use cairn_startup::keys::master_key::Secrets;
+use cairn_startup::monitoring::MonitoredProcess;
+use cairn_startup::nodes::registration::load_topology;
+use cairn_startup::services::Services;
+use cairn_startup::settings;
+use cairn_startup::system::shutdown::{self, EXIT_TIMEOUT};
+use cairn_startup::system::signals::{Signals, StopSignals};
+use cairn_startup::system::sockets;
 use cairn_status::inspect::SelfChecks;
 use cairn_storage::config::{MOUNT_FILES, Mount};
 use cairn_types::id::{ClusterId, NodeId};
@@ -100,7 +100,7 @@ pub(crate) fn run(role: Role, file: Option<&Path>) -> Result<()> {
     let config = Config::load(file, &environment)?;
     let setup = RoleSetup::new(role, config, &environment)?;
     settings::start_logging(&setup.config, &environment)?;
-    cairn_process::system::polling::configure(&environment)?;
+    cairn_startup::system::polling::configure(&environment)?;
     let runtime = setup.config.node.runtime().context("start the runtime")?;
     let served = runtime.block_on(async {
         let signals = Signals::of_process().context("install the signal handlers")?;
@@ -143,7 +143,7 @@ async fn serve(setup: RoleSetup, signals: StopSignals) -> Result<()> {
     let secrets = setup.secrets;
     secrets.root.log_warnings();
     let remotes = Remotes::of_role(role, &config)?;
-    cairn_process::system::processor::log_build_and_kernels();
+    cairn_startup::system::processor::log_build_and_kernels();
     let context = ProcessContext {
         tasks: Tasks::for_process(Arc::clone(&setup.clock), setup.metrics.clone()),
         clock: setup.clock,

@@ -41,7 +41,7 @@ use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::{AlertsStatus, AlertsView, STATUS_TIMEOUT};
 use cairn_alerts::{Alert, Channels, Notice};
 use cairn_census::history::History;
-use cairn_client::{MetaClient, WorkRecords};
+use cairn_cluster_client::{MetaClient, WorkRecords};
 use cairn_runtime::{Mutex, SharedClock, Tasks};
 use futures::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};

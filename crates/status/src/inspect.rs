@@ -29,9 +29,9 @@ use cairn_admin_api::status::{
 };
 use cairn_census::Surveyor;
 use cairn_census::history::History;
-use cairn_client::reports::{ProcessList, ProcessReport, Role, WriteHealth};
-use cairn_client::topology::Layout;
-use cairn_client::{Blobs, Buckets, MetaClient, Reports, ShardClient, TopologyCache};
+use cairn_cluster_client::reports::{ProcessList, ProcessReport, Role, WriteHealth};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{Blobs, Buckets, MetaClient, Reports, ShardClient, TopologyCache};
 use cairn_crypto::KeyId;
 use cairn_identity::IdentityService;
 use cairn_master_key::reports_of;

@@ -15,7 +15,7 @@ use cairn_admin_api::status::{
     ClusterStatus, Finding, FindingKind, NotReadyReason, Readiness, ServerStatus, Subject,
 };
 use cairn_census::reports::Counts;
-use cairn_client::RepeatedQueries;
+use cairn_cluster_client::RepeatedQueries;
 use cairn_keys::Keys;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::metrics::gauge_value;

@@ -8,7 +8,7 @@ mod reads;
 
 use std::time::Duration;
 
-use cairn_client::ShardClient;
+use cairn_cluster_client::ShardClient;
 use cairn_compute::ReduceError;
 use cairn_runtime::metrics::Histogram;
 use cairn_runtime::{LowPriorityPool, Metrics};

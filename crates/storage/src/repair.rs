@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::ShardClient;
-use cairn_client::shards::{BATCH_LEN_MAX, Rebuilt, RootedShard};
+use cairn_cluster_client::ShardClient;
+use cairn_cluster_client::shards::{BATCH_LEN_MAX, Rebuilt, RootedShard};
 use cairn_erasure::ShardRoot;
 use cairn_runtime::metrics::Counter;
 use cairn_runtime::{Metrics, timer_now};

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::shards::FrameCheck;
+use cairn_cluster_client::shards::FrameCheck;
 use cairn_rpc::bulk::{self, BulkServer, Messages, ReadResponses};
 use cairn_rpc::bytes::{blob, disk, from_u128};
 use cairn_rpc::proto::storage as proto;

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::shards::FrameCheck;
+use cairn_cluster_client::shards::FrameCheck;
 use cairn_erasure::frame::{FrameError, HASH_LEN, ShardRoot, verify_frames};
 use cairn_erasure::geometry::STRIPES_MAX;
 use cairn_runtime::pool::{ThreadPool, ThreadsClosed};

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use cairn_client::TopologyCache;
-use cairn_client::shards::SharedDisk;
+use cairn_cluster_client::TopologyCache;
+use cairn_cluster_client::shards::SharedDisk;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::{Metrics, Mutex, SharedClock, Tasks};
 use cairn_types::cluster::DiskHealth;

@@ -13,7 +13,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
+use cairn_cluster_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;

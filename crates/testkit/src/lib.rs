@@ -11,8 +11,8 @@
 //! and `cairn-storage` again. Fixtures therefore call the constructors of the engine, the keys and
 //! the identities themselves, with the clients from here.
 //!
-//! The unit tests of a crate that this one uses, such as `cairn-client`, cannot get that crate's
-//! types from here: they belong to a second copy of the crate. Integration tests can.
+//! The unit tests of a crate that this one uses, such as `cairn-cluster-client`, cannot get that
+//! crate's types from here: they belong to a second copy of the crate. Integration tests can.
 //!
 //! # Modules
 //!

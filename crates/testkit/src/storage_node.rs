@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use cairn_client::{MetaClient, ShardClient, TopologyCache};
+use cairn_cluster_client::{MetaClient, ShardClient, TopologyCache};
 use cairn_rpc::channel::Channel;
 use cairn_rpc::in_process::{Services, in_process};
 use cairn_runtime::{Metrics, SharedClock, SystemClock, Tasks};

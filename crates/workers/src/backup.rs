@@ -12,8 +12,8 @@
 use std::time::Duration;
 
 use cairn_census::reports::Obstacle;
-use cairn_client::topology::Layout;
-use cairn_client::{Blobs, MetaClient};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{Blobs, MetaClient};
 use cairn_runtime::Mutex;
 use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::data::FreedBlob;

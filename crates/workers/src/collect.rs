@@ -18,7 +18,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cairn_client::{Blobs, MutateError, QueryError, ShardError};
+use cairn_cluster_client::{Blobs, MutateError, QueryError, ShardError};
 use cairn_runtime::Mutex;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::id::{BlobId, DiskId, GroupId};

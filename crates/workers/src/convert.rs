@@ -13,8 +13,8 @@ use cairn_census::conversion::{
     self, Amount, Conversion, ConversionState, Conversions, Destinations, Journal,
 };
 use cairn_census::retirement;
-use cairn_client::topology::Layout;
-use cairn_client::{
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{
     Blobs, Changes, MetaClient, MutateError, QueryError, ShardClient, TopologyCache, WorkRecords,
 };
 use cairn_engine::{RecodeError, Recoded};

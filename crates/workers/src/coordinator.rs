@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_census::Surveyor;
-use cairn_client::topology::Layout;
-use cairn_client::{
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{
     Blobs, MetaClient, MutateError, QueryError, ShardClient, ShardError, TopologyCache, WorkRecords,
 };
 use cairn_runtime::{Metrics, SharedClock, polling};

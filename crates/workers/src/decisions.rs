@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use cairn_census::Census;
 use cairn_census::placement::{DiskUsage, NoReplacement, PlannedMove, Replacer, Usage};
-use cairn_client::shards::DiskSummary;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::shards::DiskSummary;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::{DiskHealth, PlacementGroup};
 use cairn_types::id::{DiskId, NodeId, PlacementGroupId};
 use cairn_types::namespace::MaintenanceMutation;

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::shards::DiskSummary;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::shards::DiskSummary;
+use cairn_cluster_client::topology::Layout;
 use cairn_runtime::Mutex;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::cluster::{DiskCondition, DiskHealth, StorageNode};

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::{Blobs, MetaClient, MutateError, QueryError, WorkRecords};
+use cairn_cluster_client::{Blobs, MetaClient, MutateError, QueryError, WorkRecords};
 use cairn_runtime::{Mutex, SharedClock, random};
 use cairn_types::namespace::BLOB_LEASE_VERSION;
 use futures::future::{BoxFuture, join_all};

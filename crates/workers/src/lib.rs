@@ -54,7 +54,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Blobs, MetaClient, ShardClient, TopologyCache};
+use cairn_cluster_client::{Blobs, MetaClient, ShardClient, TopologyCache};
 use cairn_runtime::{Metrics, SharedClock, Tasks};
 use cairn_types::id::GroupId;
 

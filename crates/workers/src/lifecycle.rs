@@ -19,7 +19,7 @@ mod queues;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cairn_client::{MetaClient, TopologyCache};
+use cairn_cluster_client::{MetaClient, TopologyCache};
 use cairn_lifecycle::Day;
 use cairn_runtime::{Metrics, polling};
 use cairn_types::id::GroupId;

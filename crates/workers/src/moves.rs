@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use cairn_census::filling;
 use cairn_census::reports::Obstacle;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::cluster::{DiskHealth, PlacementGroup};
 use cairn_types::id::{DiskId, Epoch};

@@ -8,8 +8,8 @@ use cairn_census::planning::{
     PlanningError, ensure_pool, extend_pool, lacks_groups, of_class, present_disks,
 };
 use cairn_census::profiles;
-use cairn_client::topology::Layout;
-use cairn_client::{Changes, MetaClient, ShardClient, TopologyCache};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{Changes, MetaClient, ShardClient, TopologyCache};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_types::cluster::Profile;
 use cairn_types::id::{DiskId, GroupId, PoolId};

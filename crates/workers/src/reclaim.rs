@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use cairn_client::{Changes, QueryError};
+use cairn_cluster_client::{Changes, QueryError};
 use cairn_runtime::Backoff;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_types::id::GroupId;
@@ -29,7 +29,7 @@ pub enum ReclaimError {
     List(#[from] QueryError),
     /// The shards were removed, but the metadata group did not confirm that it deleted the blobs' rows.
     #[error("forget removed blobs")]
-    Forget(#[from] cairn_client::MutateError),
+    Forget(#[from] cairn_cluster_client::MutateError),
 }
 
 /// Position in a group's list of freed blobs, which is scanned repeatedly.

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::TopologyCache;
+use cairn_cluster_client::TopologyCache;
 use cairn_engine::{Engine, RecodeError, Recoded};
 use cairn_runtime::{Metrics, Mutex, error_chain};
 use cairn_types::id::{Epoch, NodeId, VersionId};

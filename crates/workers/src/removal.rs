@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::topology::Layout;
-use cairn_client::{ShardErrorKind, TopologyCache};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{ShardErrorKind, TopologyCache};
 use cairn_runtime::{Backoff, SharedClock};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, DiskId};

@@ -15,7 +15,7 @@ use std::error::Error;
 use std::io;
 use std::sync::Arc;
 
-use cairn_client::{MetaClient, MutateError, QueryError, Schedule, TopologyCache};
+use cairn_cluster_client::{MetaClient, MutateError, QueryError, Schedule, TopologyCache};
 use cairn_engine::{Engine, ReadError, RecodeError, StageError};
 use cairn_runtime::Metrics;
 use cairn_s3_client::Bucket;

@@ -5,7 +5,7 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{
+use cairn_cluster_client::{
     Blobs, Buckets, MetaClient, MutateError, QueryError, Schedule, TopologyCache, Uploads,
 };
 use cairn_runtime::Metrics;

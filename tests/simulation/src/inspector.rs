@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
-use cairn_client::shards::ShardSummary;
-use cairn_client::topology::Layout;
-use cairn_client::{Blobs, Buckets, MetaClient, Peers, ShardClient, TopologyCache};
+use cairn_cluster_client::meta::DEFAULT_REQUEST_TIMEOUT;
+use cairn_cluster_client::shards::ShardSummary;
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{Blobs, Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_config::Role;
 use cairn_rpc::identity::{self, CallerIdentity};
 use cairn_rpc::socket::{self, Dialer};

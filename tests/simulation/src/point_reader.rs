@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use cairn_backup::places::Location;
 use cairn_backup::points::StoredPoint;
-use cairn_client::MetaClient;
+use cairn_cluster_client::MetaClient;
 use cairn_crypto::body::{BodyKey, Decryptor, PackageId, PackageRun};
 use cairn_crypto::{KeyRing, MasterKey};
 use cairn_keys::{Keys, KeysConfig, MasterKeys};

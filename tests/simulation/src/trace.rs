@@ -40,7 +40,7 @@ fn is_hashed(source: &Metadata<'_>) -> bool {
     // The log of the selected kernels describes the real processor. The metadata's `used_bytes` are those of the real
     // RocksDB, whose memory depends on its threads.
     source.target().starts_with("cairn")
-        && source.target() != "cairn_process::system::processor"
+        && source.target() != "cairn_startup::system::processor"
         && source.fields().field("used_bytes").is_none()
         && *source.level() <= Level::INFO
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cairn_admin_api::ChangeError;
-use cairn_client::MutateError;
+use cairn_cluster_client::MutateError;
 use cairn_identity::{
     DEFAULT_ACCOUNT, Directory, EndedGrants, IdentityError, KeyPair, Kind, Permissions,
     StoredGrant, Transaction, User,

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use cairn_admin_api::ChangeError;
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_identity::IdentityError;
 use cairn_types::name::BucketName;
 

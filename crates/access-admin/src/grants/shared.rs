@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cairn_admin_api::ChangeError;
-use cairn_client::MutateError;
-use cairn_client::settings::BucketWithSettings;
+use cairn_cluster_client::MutateError;
+use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_policy::Resource;
 use cairn_policy::grants::inline::VERSION;
 use cairn_policy::grants::statements;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
-use cairn_client::settings::BucketWithSettings;
+use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_identity::{DEFAULT_ACCOUNT, Directory};
 use cairn_policy::Resource;
 use cairn_runtime::timer_now;

@@ -3,7 +3,7 @@
 //! The grants in a bucket's settings are removed with their holder. The owners and ACLs of objects are too many for
 //! that, and `encryption.key_owners` is in the operator's files, so such an id is retired instead.
 
-use cairn_client::MutateError;
+use cairn_cluster_client::MutateError;
 use cairn_identity::Directory;
 use cairn_policy::ownership::Ownership;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;

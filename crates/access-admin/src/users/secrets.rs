@@ -3,7 +3,7 @@
 //! Secrets are encrypted before they are stored. They are returned only once, when a key is created.
 
 use cairn_admin_api::ChangeError;
-use cairn_client::Identities;
+use cairn_cluster_client::Identities;
 use cairn_crypto::{KeyRing, OpenError, Purpose};
 use cairn_identity::{Directory, KeyPair};
 use cairn_master_key::MasterKeys;

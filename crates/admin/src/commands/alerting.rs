@@ -2,7 +2,7 @@
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::{AlertsStatus, Finding, FindingKind};
-use cairn_client::meta::HostedKind;
+use cairn_cluster_client::meta::HostedKind;
 use cairn_status::alerts::{AlertsCall, TestResult, may_be_trial, open_alerts};
 use serde::{Deserialize, Serialize};
 

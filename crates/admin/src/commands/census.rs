@@ -15,7 +15,7 @@ use std::time::Duration;
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::steps::{self, TimeLimit, Work};
 use cairn_census::{BucketTotal, GroupScan, Page, Tally, bucket_totals};
-use cairn_client::{Buckets, QueryError};
+use cairn_cluster_client::{Buckets, QueryError};
 use cairn_types::id::{BlobId, DiskId};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::root::BucketEntry;

@@ -1,7 +1,7 @@
 //! Steps of the system clock, for `cairn admin clock`.
 
 use cairn_admin_api::ChangeError;
-use cairn_client::Blobs;
+use cairn_cluster_client::Blobs;
 use cairn_s3::date::parse_iso8601;
 use cairn_status::inspect::metadata::clock::ClockReport;
 use cairn_types::namespace::CLOCK_VERSION;

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use cairn_admin_api::{ChangeError, Medium};
-use cairn_client::shards::{AddDiskError, AddedDisk, NodeDescription};
-use cairn_client::topology::Layout;
+use cairn_cluster_client::shards::{AddDiskError, AddedDisk, NodeDescription};
+use cairn_cluster_client::topology::Layout;
 use cairn_runtime::threads;
 use cairn_types::cluster::{DiskCondition, DiskHealth, StorageNode};
 use cairn_types::id::DiskId;

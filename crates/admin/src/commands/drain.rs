@@ -6,7 +6,7 @@ use cairn_admin_api::ChangeError;
 use cairn_admin_api::units::{Size, counted};
 use cairn_census::placement::{PlannedMove, drain_plan, weakened_groups};
 use cairn_census::reports::Obstacle;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_status::inspect::backup::history::NO_BACKUP_WHILE_QUIET;
 use cairn_types::cluster::DiskState;
 use cairn_types::id::DiskId;

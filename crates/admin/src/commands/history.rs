@@ -3,7 +3,7 @@
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::ConsumerStatus;
 use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
-use cairn_client::{Buckets, QueryError, Schedule, WorkRecords};
+use cairn_cluster_client::{Buckets, QueryError, Schedule, WorkRecords};
 use cairn_status::inspect::feeds;
 use cairn_types::namespace::feed::ConsumerKind;
 use cairn_types::namespace::{Control, QUIET_VERSION, Refusal};

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use cairn_admin_api::status::ClusterStatus;
 use cairn_admin_api::{ChangeError, json};
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::DiskId;
 use serde::{Deserialize, Serialize};

@@ -6,7 +6,7 @@ use cairn_admin_api::units::{Size, counted};
 use cairn_admin_api::{ChangeError, json};
 use cairn_census::placement::{balance, is_working};
 use cairn_census::reports::Obstacle;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::{DiskCondition, DiskState};
 use cairn_types::namespace::{Control, MaintenanceMutation};
 use cairn_types::word::Extensible;

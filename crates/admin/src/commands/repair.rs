@@ -3,7 +3,7 @@
 use cairn_admin_api::ChangeError;
 use cairn_census::RepairReport;
 use cairn_census::reports::REPAIR_RECORD;
-use cairn_client::WorkRecords;
+use cairn_cluster_client::WorkRecords;
 use cairn_types::namespace::Control;
 use serde::{Deserialize, Serialize};
 

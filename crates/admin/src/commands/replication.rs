@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cairn_access_admin::buckets::bucket_name;
 use cairn_admin_api::{ChangeError, printable};
-use cairn_client::Buckets;
+use cairn_cluster_client::Buckets;
 use cairn_replication::{ComparePage, CompareRequest, DestinationStatus, ReplicationError};
 use cairn_types::id::GroupId;
 use cairn_types::name::BucketName;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use cairn_admin_api::{ChangeError, peer};
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 pub use cairn_request_log::{Phase, StatusRange, TraceFilter, TracedRequest};
 use cairn_runtime::millis;
 use cairn_status::monitor::Monitor;

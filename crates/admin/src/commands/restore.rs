@@ -2,7 +2,7 @@
 
 use cairn_admin_api::ChangeError;
 use cairn_census::restore::RestoreState;
-use cairn_client::WorkRecords;
+use cairn_cluster_client::WorkRecords;
 use cairn_status::inspect::backup::restore::describe;
 use serde::{Deserialize, Serialize};
 

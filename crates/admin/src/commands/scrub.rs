@@ -1,7 +1,7 @@
 //! `scrub`: progress of the verification of disks and metadata, and its controls.
 
 use cairn_admin_api::{ChangeError, json};
-use cairn_client::shards::DiskSummary;
+use cairn_cluster_client::shards::DiskSummary;
 use cairn_status::inspect::metadata::query::query_meta_nodes;
 use cairn_status::inspect::metadata::scrub::{self, MetaScrub};
 use cairn_types::cluster::{DiskHealth, StorageNode};

@@ -2,8 +2,8 @@
 
 use cairn_admin_api::ChangeError;
 use cairn_census::storage_classes::{MappingError, map_to_pool, map_to_tier, unmap};
-use cairn_client::reports::ProcessReport;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::reports::ProcessReport;
+use cairn_cluster_client::topology::Layout;
 use cairn_status::inspect::processes::tiers::missing_tier;
 use cairn_types::cluster::Profile;
 use cairn_types::id::PoolId;

@@ -5,7 +5,7 @@ mod settings;
 
 use cairn_access_admin::buckets::{ATTEMPTS, bucket_name, keeps_changing};
 use cairn_admin_api::ChangeError;
-use cairn_client::settings::BucketWithSettings;
+use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_s3::website::Website;
 use cairn_s3_client::Object;
 use cairn_types::name::BucketName;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use cairn_admin_api::ChangeError;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_status::inspect::metadata::query::all_groups;
 use cairn_status::inspect::metadata::report::{MetaNodeReport, MetadataReport};
 use cairn_types::cluster::{MetaNode, StorageNode, Topology};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::backup::BackupCall;
-use cairn_client::meta::HostedKind;
+use cairn_cluster_client::meta::HostedKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

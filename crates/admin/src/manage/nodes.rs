@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_status::inspect::metadata::query::{all_groups, chosen_voters, query_meta_nodes};
 use cairn_status::inspect::metadata::report::{GroupView, MetadataReport};
 use cairn_types::cluster::MetaNode;

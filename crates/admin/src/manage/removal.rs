@@ -1,9 +1,9 @@
 //! Removal of storage nodes, and the flag that keeps data off a disk.
 
 use cairn_admin_api::ChangeError;
-use cairn_client::Reports;
-use cairn_client::reports::Role;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::Reports;
+use cairn_cluster_client::reports::Role;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::{MetaNode, StorageNode};
 use cairn_types::id::DiskId;
 use cairn_types::namespace::{MaintenanceMutation, RootMutation};

@@ -4,7 +4,7 @@
 //! in a work record of its own. So neither a kill, nor a write that arrives late, nor two nodes that write at once make
 //! a mark of the store look foreign. A copy of the store lacks all tokens from after the moment of copying.
 
-use cairn_client::{MutateError, QueryError, WorkRecords};
+use cairn_cluster_client::{MutateError, QueryError, WorkRecords};
 use cairn_runtime::random;
 use serde::{Deserialize, Serialize};
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
-use cairn_client::{MetaClient, TopologyCache, WorkRecords};
+use cairn_cluster_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_meta::BackupStore;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::polling;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cairn_census::history::History;
-use cairn_client::{MetaClient, TopologyCache, WorkRecords};
+use cairn_cluster_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_runtime::{Tasks, polling};
 use cairn_types::id::Epoch;
 use tokio::sync::{Notify, watch};

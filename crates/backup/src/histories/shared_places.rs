@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cairn_census::history::{History, PlaceRecord};
-use cairn_client::{MetaClient, TopologyCache, WorkRecords};
+use cairn_cluster_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_meta::BackupStore;
 use cairn_runtime::{Tasks, polling};
 use cairn_types::id::GroupId;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::partial_restore::{Plan, Restore};
-use cairn_client::QueryError;
+use cairn_cluster_client::QueryError;
 use cairn_engine::{Engine, ObjectMetadata};
 use cairn_policy::ownership::Ownership;
 use cairn_policy::public_access::PublicAccessBlock;

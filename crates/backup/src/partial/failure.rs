@@ -1,7 +1,7 @@
 //! Failures of a partial restore: those that concern one object, and those that end a step.
 
 use cairn_admin_api::ChangeError;
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_engine::StageError;
 use cairn_keys::KeyError;
 use cairn_types::namespace::Refusal;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::partial_restore::{ListRequest, ListedBucket, ListedFile, Listing};
-use cairn_client::QueryError;
+use cairn_cluster_client::QueryError;
 use cairn_lifecycle::Configuration;
 use cairn_s3::xml::lifecycle::write_lifecycle;
 use cairn_types::namespace::{DataView, Refusal};

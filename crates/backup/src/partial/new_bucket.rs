@@ -5,7 +5,7 @@
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::partial_restore::Plan;
-use cairn_client::MutateError;
+use cairn_cluster_client::MutateError;
 use cairn_identity::{Directory, Record, Role, User};
 use cairn_policy::policy::{Attachment, Policy};
 use cairn_types::account::{Account, CanonicalId};

@@ -2,8 +2,8 @@
 
 use cairn_admin_api::ChangeError;
 use cairn_census::Surveyor;
-use cairn_client::settings::BucketWithSettings;
-use cairn_client::{QueryError, TopologyCache};
+use cairn_cluster_client::settings::BucketWithSettings;
+use cairn_cluster_client::{QueryError, TopologyCache};
 use cairn_engine::Engine;
 use cairn_identity::IdentityService;
 use cairn_runtime::SharedClock;

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use cairn_client::Blobs;
+use cairn_cluster_client::Blobs;
 use cairn_engine::{Engine, ReadError};
 use cairn_meta::FrozenMetadata;
 use cairn_runtime::process;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result};
-use cairn_client::{Accounts, Buckets, MetaClient};
+use cairn_cluster_client::{Accounts, Buckets, MetaClient};
 use cairn_crypto::KeyRing;
 use cairn_import::{Job, Phase};
 use cairn_master_key::{ClusterKeyList, secret_counts};

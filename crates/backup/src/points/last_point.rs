@@ -4,7 +4,7 @@
 //! names the point from which a new history has begun.
 
 use anyhow::{Context, Result};
-use cairn_client::{MetaClient, WorkRecords};
+use cairn_cluster_client::{MetaClient, WorkRecords};
 use serde::{Deserialize, Serialize};
 
 use crate::archive::Archive;

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::{Blobs, MetaClient, TopologyCache};
+use cairn_cluster_client::{Blobs, MetaClient, TopologyCache};
 use cairn_engine::Engine;
 use cairn_meta::FrozenMetadata;
 use cairn_types::cluster::Topology;

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_census::restore::{RestorePlan, RestoreProgress, RestoreState};
-use cairn_client::{Blobs, MetaClient, ShardClient, TopologyCache, WorkRecords};
+use cairn_cluster_client::{Blobs, MetaClient, ShardClient, TopologyCache, WorkRecords};
 use cairn_crypto::KeyRing;
 use cairn_engine::Engine;
 use cairn_meta::BackupStore;

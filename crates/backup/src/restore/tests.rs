@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use cairn_census::history::{Cause, History};
-use cairn_client::WorkRecords;
+use cairn_cluster_client::WorkRecords;
 use cairn_crypto::{KeyRing, MasterKey};
 
 use super::marker::Marker;

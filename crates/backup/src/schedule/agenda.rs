@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use cairn_admin_api::status::FullBackup;
-use cairn_client::WorkRecords;
+use cairn_cluster_client::WorkRecords;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use cairn_client::QueryError;
+use cairn_cluster_client::QueryError;
 use cairn_meta::{FrozenMetadata, Meta};
 use cairn_types::id::GroupId;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_client::ShardClient;
+use cairn_cluster_client::ShardClient;
 use cairn_crypto::KeyRing;
 use cairn_identity::IdentityService;
 use cairn_runtime::{Metrics, Tasks};

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use cairn_admin_api::status::{BackupActivity, FullBackup};
 use cairn_admin_api::units::objects_or_parts;
 use cairn_census::history::History;
-use cairn_client::{Buckets, QueryError, WorkRecords};
+use cairn_cluster_client::{Buckets, QueryError, WorkRecords};
 use cairn_runtime::{millis, polling, random};
 use cairn_types::name::{BucketName, ObjectKey};
 

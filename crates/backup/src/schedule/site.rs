@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use cairn_admin_api::status::FullBackup;
-use cairn_client::MetaClient;
+use cairn_cluster_client::MetaClient;
 use cairn_crypto::KeyRing;
 use cairn_meta::BackupStore;
 use cairn_runtime::metrics::gauge_value;

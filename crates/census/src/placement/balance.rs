@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_erasure::placement::Concentration;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, PlacementGroupId};

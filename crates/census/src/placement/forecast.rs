@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_erasure::placement::{Candidate, Concentration, FailureDomains};
 use cairn_types::cluster::{Disk, Profile};
 use cairn_types::id::{DiskId, NodeId, PlacementGroupId};

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{MetaClient, WorkRecords};
+use cairn_cluster_client::{MetaClient, WorkRecords};
 use cairn_runtime::{Mutex, SharedClock};
 use futures::future::join_all;
 use tokio::time::timeout;

@@ -3,7 +3,7 @@
 //! The source gets new blobs and leaves the old ones to its earlier copies. Later copies then share with the
 //! source again, so the bytes are written once for every `MAX_SHARERS - 1` copies.
 
-use cairn_client::Blobs;
+use cairn_cluster_client::Blobs;
 use cairn_types::id::BlobId;
 use cairn_types::namespace::data::{MAX_SHARERS, extents};
 use cairn_types::object::{Content, PartSpan};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use cairn_client::shards::{FrameCheck, FrameStream, RequestedFrames, ShardAddress};
-use cairn_client::{ShardError, ShardErrorKind};
+use cairn_cluster_client::shards::{FrameCheck, FrameStream, RequestedFrames, ShardAddress};
+use cairn_cluster_client::{ShardError, ShardErrorKind};
 use cairn_erasure::FRAME_LEN;
 use cairn_erasure::frame::verify_frames;
 use cairn_types::id::DiskId;

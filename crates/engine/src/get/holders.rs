@@ -9,8 +9,8 @@
 use std::sync::MutexGuard;
 use std::time::Duration;
 
-use cairn_client::ShardErrorKind;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::ShardErrorKind;
+use cairn_cluster_client::topology::Layout;
 use cairn_runtime::Mutex;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId};

@@ -5,8 +5,8 @@
 
 use std::sync::{Arc, OnceLock};
 
-use cairn_client::ShardClient;
-use cairn_client::shards::{FrameCheck, FrameStream, RequestedFrames, ShardAddress};
+use cairn_cluster_client::ShardClient;
+use cairn_cluster_client::shards::{FrameCheck, FrameStream, RequestedFrames, ShardAddress};
 use cairn_runtime::Mutex;
 use cairn_types::id::DiskId;
 use futures::FutureExt;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_client::{MetaClient, QueryError, Uploads};
+use cairn_cluster_client::{MetaClient, QueryError, Uploads};
 use cairn_types::id::{BucketId, GroupId, UploadId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;

@@ -28,8 +28,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::shards::FrameCheck;
-use cairn_client::{ShardError, ShardErrorKind};
+use cairn_cluster_client::shards::FrameCheck;
+use cairn_cluster_client::{ShardError, ShardErrorKind};
 use cairn_erasure::{CellSlice, FRAME_LEN, Restore, codec};
 use cairn_runtime::phases::{self, Phase};
 use cairn_runtime::{Backoff, timer_now};

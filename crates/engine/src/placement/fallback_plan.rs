@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use cairn_client::topology::{Layout, pools};
+use cairn_cluster_client::topology::{Layout, pools};
 use cairn_erasure::placement::{Candidate, FailureDomains, plan};
 use cairn_runtime::Mutex;
 use cairn_types::cluster::{PlacementGroup, Pool, Profile};

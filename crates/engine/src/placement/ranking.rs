@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_runtime::Mutex;
 use cairn_types::cluster::{PlacementGroup, Pool};
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId, PoolId};

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_types::etag::ETag;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::reports::WriteHealth;
-use cairn_client::{Blobs, MutateError, QueryError};
+use cairn_cluster_client::reports::WriteHealth;
+use cairn_cluster_client::{Blobs, MutateError, QueryError};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::{Metrics, error_chain, random};
 use cairn_types::id::{BlobId, GroupId};

@@ -4,7 +4,7 @@
 //! The steps are those of a write, with `Blobs::replace` as the commit. The old blob is then freed like that of
 //! an overwritten object, so downloads that have begun keep reading it.
 
-use cairn_client::{Blobs, MutateError};
+use cairn_cluster_client::{Blobs, MutateError};
 use cairn_types::id::{GroupId, VersionId};
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::Sharers;

@@ -16,7 +16,7 @@ mod roots;
 use std::error::Error;
 use std::time::Duration;
 
-use cairn_client::MutateError;
+use cairn_cluster_client::MutateError;
 use cairn_crypto::DataKey;
 use cairn_crypto::body::BodyKey;
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind};

@@ -3,8 +3,8 @@
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use cairn_client::shards::{Cell, CellSender, ShardHeader};
-use cairn_client::{ShardError, ShardErrorKind};
+use cairn_cluster_client::shards::{Cell, CellSender, ShardHeader};
+use cairn_cluster_client::{ShardError, ShardErrorKind};
 use cairn_erasure::ShardRoot;
 use cairn_runtime::phases;
 use cairn_types::cluster::Profile;

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_client::shards::{CellRange, ShardAddress};
+use cairn_cluster_client::shards::{CellRange, ShardAddress};
 use cairn_crypto::body::PackageRun;
 use cairn_erasure::{CellSlice, FRAME_LEN};
 

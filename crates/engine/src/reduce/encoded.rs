@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::iter::once;
 use std::time::Duration;
 
-use cairn_client::shards::{CellRange, Decoding, ShardAddress};
-use cairn_client::{Decoder, ShardClient, ShardError};
+use cairn_cluster_client::shards::{CellRange, Decoding, ShardAddress};
+use cairn_cluster_client::{Decoder, ShardClient, ShardError};
 use cairn_compute::{DecodeError, Output};
 use cairn_crypto::body::PackageRun;
 use cairn_runtime::phases;

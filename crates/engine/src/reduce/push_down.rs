@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::ShardClient;
-use cairn_client::shards::{EncryptedPiece, ReducedCells, ShardAddress};
+use cairn_cluster_client::ShardClient;
+use cairn_cluster_client::shards::{EncryptedPiece, ReducedCells, ShardAddress};
 use cairn_compute::{Partial, Reduction};
 use cairn_erasure::CellSlice;
 use cairn_runtime::phases;

@@ -1,6 +1,6 @@
 //! Stored bytes leave for a cold tier and come back without a key.
 
-use cairn_client::{MutateError, RestoreAttempt};
+use cairn_cluster_client::{MutateError, RestoreAttempt};
 use cairn_engine::{ReadError, RestoreError, stored_bodies};
 use cairn_types::archive::RemoteCopy;
 use cairn_types::namespace::Refusal;

@@ -1,6 +1,6 @@
 //! Creation and deletion of buckets, interrupted steps, and outdated cache entries.
 
-use cairn_client::{Blobs, MutateError, QueryError};
+use cairn_cluster_client::{Blobs, MutateError, QueryError};
 use cairn_testkit::wait::soon;
 use cairn_types::etag::ETag;
 use cairn_types::id::{BucketId, GroupId};

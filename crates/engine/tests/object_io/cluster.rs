@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::{Buckets, MetaClient, MutateError, ShardClient, TopologyCache};
+use cairn_cluster_client::{Buckets, MetaClient, MutateError, ShardClient, TopologyCache};
 use cairn_crypto::DataKey;
 use cairn_engine::{
     BodyLength, Config, CopyFrom, DeclaredChecksums, Dependencies, Download, Engine,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_client::uploads::Completion;
+use cairn_cluster_client::uploads::Completion;
 use cairn_engine::{CopyFrom, ObjectMetadata, ReadError, Source, StageOptions, Target};
 use cairn_testkit::wait::soon;
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};

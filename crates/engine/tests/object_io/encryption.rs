@@ -1,6 +1,6 @@
 //! Encrypted bodies: all layouts read back, and nothing but the written bytes is ever returned.
 
-use cairn_client::MutateError;
+use cairn_cluster_client::MutateError;
 use cairn_crypto::DataKey;
 use cairn_engine::{CopyFrom, ObjectMetadata, ReadError, StageError, StageOptions};
 use cairn_testkit::wait::soon;

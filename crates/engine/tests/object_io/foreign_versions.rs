@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use cairn_client::uploads::Completion;
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::uploads::Completion;
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_engine::{EarlierUpload, FilledUpload, ForeignVersion, StageOptions, StagedBody};
 use cairn_types::etag::ETag;
 use cairn_types::id::UploadId;

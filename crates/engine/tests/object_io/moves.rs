@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_client::TopologyCache;
+use cairn_cluster_client::TopologyCache;
 use cairn_engine::{CopyFrom, Download, ReadError};
 use cairn_testkit::wait::soon;
 use cairn_types::cluster::{DiskCondition, DiskHealth, PlacementGroup};

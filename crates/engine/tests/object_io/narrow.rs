@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::TopologyCache;
+use cairn_cluster_client::TopologyCache;
 use cairn_engine::{DeclaredChecksums, Source};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::data::extents;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cairn_client::shards::ShardHeader;
-use cairn_client::{MutateError, TopologyCache};
+use cairn_cluster_client::shards::ShardHeader;
+use cairn_cluster_client::{MutateError, TopologyCache};
 use cairn_engine::{ObjectMetadata, StageError};
 use cairn_testkit::wait::soon;
 use cairn_types::etag::ETag;

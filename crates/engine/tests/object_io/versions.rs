@@ -1,6 +1,6 @@
 //! Versioning of buckets: delete markers, listings, and reads of old versions.
 
-use cairn_client::QueryError;
+use cairn_cluster_client::QueryError;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{DeleteTarget, Deleted, ListVersions};
 use cairn_types::namespace::{Mutation, Refusal, RootMutation};

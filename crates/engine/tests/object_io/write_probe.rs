@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_client::reports::WriteHealth;
+use cairn_cluster_client::reports::WriteHealth;
 use cairn_engine::WriteProbe;
 use cairn_runtime::Tasks;
 use cairn_types::id::DiskId;

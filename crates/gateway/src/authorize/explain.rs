@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use cairn_client::settings::BucketWithSettings;
-use cairn_client::{Buckets, Objects};
+use cairn_cluster_client::settings::BucketWithSettings;
+use cairn_cluster_client::{Buckets, Objects};
 use cairn_identity::IdentityService;
 use cairn_policy::authorization::{
     BucketFacts, Decision, ObjectFacts, Request as IamRequest, decide,

@@ -1,6 +1,6 @@
 //! Automatic creation of a missing bucket when a signed request first uses it.
 
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_policy::Resource;
 use cairn_policy::context::Context;
 use cairn_policy::user_names::split_tenant;

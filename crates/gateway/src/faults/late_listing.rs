@@ -7,9 +7,9 @@
 
 use std::sync::Arc;
 
-use cairn_client::objects::{ObjectPage, Objects};
-use cairn_client::versions::VersionPage;
-use cairn_client::{Indexed, QueryError};
+use cairn_cluster_client::objects::{ObjectPage, Objects};
+use cairn_cluster_client::versions::VersionPage;
+use cairn_cluster_client::{Indexed, QueryError};
 use cairn_types::namespace::data::{ListObjects, ListVersions, ListedObject, ListedVersion};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::time::Timestamp;

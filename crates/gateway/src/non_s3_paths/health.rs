@@ -4,7 +4,7 @@
 //! out when they can start. The gateways of a cluster serve only MinIO's paths, for `mc ready`.
 
 use bytes::Bytes;
-use cairn_client::QueryError;
+use cairn_cluster_client::QueryError;
 use cairn_s3::query::Query;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::Refusal;

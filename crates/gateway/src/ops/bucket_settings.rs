@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_client::Indexed;
-use cairn_client::settings::BucketWithSettings;
+use cairn_cluster_client::Indexed;
+use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_engine::Engine;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::Awaited;
+use cairn_cluster_client::Awaited;
 use cairn_engine::Engine;
 use cairn_policy::Action;
 use cairn_runtime::phases::{self, Phase};

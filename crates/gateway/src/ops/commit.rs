@@ -1,6 +1,6 @@
 //! Commit of staged objects and parts, under the settings guard.
 
-use cairn_client::{Indexed, MutateError};
+use cairn_cluster_client::{Indexed, MutateError};
 use cairn_engine::{CommittedPart, CopyFrom, ObjectMetadata, StagedBody, Target};
 use cairn_keys::Keys;
 use cairn_s3::input::UploadInput;

@@ -4,8 +4,8 @@ mod slices;
 
 use std::sync::Arc;
 
-use cairn_client::uploads::Completion;
-use cairn_client::{Indexed, MutateError};
+use cairn_cluster_client::uploads::Completion;
+use cairn_cluster_client::{Indexed, MutateError};
 use cairn_engine::Engine;
 use cairn_s3::code::Code;
 use cairn_s3::encryption::CustomerKeyUse;

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
 
-use cairn_client::Indexed;
+use cairn_cluster_client::Indexed;
 use cairn_engine::{
     CopyFrom, CopySource as CopyBytes, READ_ATTEMPTS_MAX, ReadError, StageOptions, Target,
 };

@@ -1,6 +1,6 @@
 //! `CreateBucket`.
 
-use cairn_client::MutateError;
+use cairn_cluster_client::MutateError;
 use cairn_import::settings::TrialCreation;
 use cairn_policy::acl::{Acl, CannedAcl};
 use cairn_policy::ownership::Ownership;

@@ -1,6 +1,6 @@
 //! `DeleteBucket`.
 
-use cairn_client::MutateError;
+use cairn_cluster_client::MutateError;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::BucketInput;

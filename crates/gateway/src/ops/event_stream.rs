@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
-use cairn_client::Awaited;
+use cairn_cluster_client::Awaited;
 use cairn_events::stream_line;
 use cairn_policy::Action;
 use cairn_runtime::slots::{Claimant, Slot, Slots};

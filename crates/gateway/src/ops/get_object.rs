@@ -3,7 +3,7 @@
 mod body;
 mod head;
 
-use cairn_client::Indexed;
+use cairn_cluster_client::Indexed;
 use cairn_crypto::DataKey;
 use cairn_engine::{READ_ATTEMPTS_MAX, ReadError};
 use cairn_s3::encryption::CustomerKeyUse;

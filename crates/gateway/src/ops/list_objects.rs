@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use cairn_client::Indexed;
-use cairn_client::objects::ObjectPage;
+use cairn_cluster_client::Indexed;
+use cairn_cluster_client::objects::ObjectPage;
 use cairn_engine::Engine;
 use cairn_s3::input::{ListObjectsInput, ListObjectsV2Input};
 use cairn_s3::output::{ListObjectsOutput, ListObjectsV2Output, Owners};

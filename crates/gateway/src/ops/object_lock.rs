@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use cairn_client::Indexed;
+use cairn_cluster_client::Indexed;
 use cairn_engine::Engine;
 use cairn_s3::code::Code;
 use cairn_s3::input::{ObjectInput, PutRetentionInput, check_retention_is_in_future};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_client::Indexed;
+use cairn_cluster_client::Indexed;
 use cairn_engine::Engine;
 use cairn_s3::input::{ObjectInput, PutObjectTaggingInput};
 use cairn_s3::output::{object_configured, setting, setting_removed, with_version_id};

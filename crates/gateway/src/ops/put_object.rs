@@ -3,7 +3,7 @@
 use std::pin::pin;
 
 use bytes::Bytes;
-use cairn_client::Indexed;
+use cairn_cluster_client::Indexed;
 use cairn_engine::StageError;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::PutObjectInput;

@@ -8,7 +8,7 @@ pub(super) mod sealed;
 
 use std::sync::Arc;
 
-use cairn_client::Indexed;
+use cairn_cluster_client::Indexed;
 use cairn_engine::Engine;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;

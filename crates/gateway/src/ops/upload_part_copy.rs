@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
 
-use cairn_client::Indexed;
+use cairn_cluster_client::Indexed;
 use cairn_engine::{CommittedPart, READ_ATTEMPTS_MAX, ReadError, StageOptions};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;

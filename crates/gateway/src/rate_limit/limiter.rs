@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use cairn_client::{Buckets, MetaClient, QueryError, Quotas, RootGroup};
+use cairn_cluster_client::{Buckets, MetaClient, QueryError, Quotas, RootGroup};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_runtime::phases::{self, Phase};
 use cairn_runtime::{Metrics, Tasks};

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cairn_client::MetaClient;
+use cairn_cluster_client::MetaClient;
 use cairn_crypto::{KeyRing, MasterKey};
 use cairn_dev_tests::connection::Response;
 use cairn_dev_tests::{policy, xml};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_client::{Identities, IdentitySnapshot};
+use cairn_cluster_client::{Identities, IdentitySnapshot};
 use cairn_policy::{Convention, managed};
 use cairn_types::account::{AccountEntry, CanonicalId};
 use cairn_types::namespace::identity::{IdentityVersion, RecordChange, RecordKey};

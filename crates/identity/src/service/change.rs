@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cairn_client::{Accounts, MutateError};
+use cairn_cluster_client::{Accounts, MutateError};
 use cairn_runtime::random;
 use cairn_types::account::CanonicalId;
 use cairn_types::namespace::identity::{IdentityTransaction, TRANSACTION_ITEMS_MAX};

@@ -3,8 +3,8 @@
 //! These name their principals by text, so a namesake would inherit the grants. They are removed after a
 //! deletion, and again before a name is taken, because the first removal may not have happened.
 
-use cairn_client::settings::BucketWithSettings;
-use cairn_client::{Buckets, MutateError};
+use cairn_cluster_client::settings::BucketWithSettings;
+use cairn_cluster_client::{Buckets, MutateError};
 use cairn_types::namespace::{Refusal, SettingsGuard};
 use cairn_types::settings::{BucketPolicy, BucketSettings, Document, SettingChange};
 use futures::TryStreamExt;

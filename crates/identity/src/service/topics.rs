@@ -1,6 +1,6 @@
 //! Sealing of the endpoints of topics.
 
-use cairn_client::Buckets;
+use cairn_cluster_client::Buckets;
 use cairn_keys::KeyError;
 use cairn_runtime::Secret;
 use cairn_types::namespace::FEED_VERSION;

@@ -6,7 +6,7 @@
 
 use std::any::Any;
 
-use cairn_client::MutateError;
+use cairn_cluster_client::MutateError;
 use cairn_types::namespace::identity::{
     RecordKey, TOTAL_BYTES_MAX, VALUE_LEN_MAX, VALUE_RESERVE_LEN,
 };

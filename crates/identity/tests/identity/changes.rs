@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_client::MutateError;
+use cairn_cluster_client::MutateError;
 use cairn_identity::{DEFAULT_ACCOUNT, Group, IdentityError, ManagedPolicy, Role, Tag, User};
 use cairn_runtime::Clock;
 use cairn_types::namespace::{IDENTITY_VERSION, Refusal};

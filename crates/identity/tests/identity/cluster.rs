@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_catalog::APPLY_VERSION;
-use cairn_client::{Accounts, MetaClient};
+use cairn_cluster_client::{Accounts, MetaClient};
 use cairn_crypto::{KeyRing, MasterKey};
 use cairn_identity::{
     DEFAULT_ACCOUNT, IdentityConfig, IdentityError, IdentityService, KeyPair, Limits, PolicyHolder,

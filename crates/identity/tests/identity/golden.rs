@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_client::SealedKeys;
+use cairn_cluster_client::SealedKeys;
 use cairn_identity::{
     DEFAULT_ACCOUNT, Group, ManagedPolicy, OidcProvider, Role, SessionDetails, Tag, User,
 };

@@ -1,8 +1,8 @@
 //! Reads and writes of the job in a bucket's settings.
 
 use bytes::Bytes;
-use cairn_client::settings::BucketWithSettings;
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::settings::BucketWithSettings;
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_engine::Engine;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::feed::{ConsumerId, ConsumerKind, Subscription};

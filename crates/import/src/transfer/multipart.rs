@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use cairn_client::MutateError;
-use cairn_client::uploads::Completion;
+use cairn_cluster_client::MutateError;
+use cairn_cluster_client::uploads::Completion;
 use cairn_engine::{EarlierUpload, FilledUpload, ForeignVersion, StageOptions, StagedBody, Target};
 use cairn_s3_client::{PARTS_MAX, PartLayout, PartRange, Version};
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::SealedKeys;
+use cairn_cluster_client::SealedKeys;
 use cairn_runtime::{RwLock, SharedClock};
 use cairn_types::encryption::ClusterKey;
 use cairn_types::key_names::{DEFAULT_KEY, IDENTITY_KEY, is_key_name};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_client::{Changes, MetaClient, RepeatedQueries, WorkRecords};
+use cairn_cluster_client::{Changes, MetaClient, RepeatedQueries, WorkRecords};
 use cairn_runtime::{SystemClock, Tasks};
 use cairn_types::id::GroupId;
 use tokio::time::{sleep, timeout};

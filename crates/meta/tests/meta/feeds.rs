@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::{Awaited, Buckets, Feeds, Objects};
+use cairn_cluster_client::{Awaited, Buckets, Feeds, Objects};
 use cairn_rpc::identity::Role;
 use cairn_rpc::proto::meta::WatchFeedsRequest;
 use cairn_rpc::proto::meta::meta_client::MetaClient;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::{Accounts, Identities, IdentityFollower, IdentitySnapshot, MetaClient};
+use cairn_cluster_client::{Accounts, Identities, IdentityFollower, IdentitySnapshot, MetaClient};
 use cairn_meta::Frontiers;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::proto::meta::{

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_client::MetaClient;
+use cairn_cluster_client::MetaClient;
 use cairn_rpc::identity::Role;
 use cairn_rpc::proto::meta::{QueryRequest, QueryResponse, VotesRequest, query_response};
 use cairn_runtime::{SystemClock, Tasks};

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use cairn_client::settings::BucketWithSettings;
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::settings::BucketWithSettings;
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityError};
 use cairn_types::account::CanonicalId;
 use cairn_types::name::BucketName;

@@ -1,7 +1,7 @@
 //! Errors with MinIO's codes and texts, which clients compare. Only an error that MinIO lacks has a text of its own.
 
 use bytes::Bytes;
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_identity::{IdentityError, Kind, LookupError};
 use cairn_s3::query::Query;
 use cairn_types::namespace::Refusal;

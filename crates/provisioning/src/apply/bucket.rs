@@ -6,8 +6,8 @@ use cairn_access_admin::buckets::{
     ATTEMPTS, BucketAdmin, BucketOptions, ROOT_NAME, keeps_changing,
 };
 use cairn_admin_api::ChangeError;
-use cairn_client::MutateError;
-use cairn_client::settings::BucketWithSettings;
+use cairn_cluster_client::MutateError;
+use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::{IDENTITY_VERSION, LIFECYCLE_VERSION, Refusal};
 use cairn_types::settings::{BucketSettings, DocumentKind, SettingChange};
@@ -198,7 +198,7 @@ fn done(name: &BucketName, changed: bool, text: String) -> BucketChangeResult {
 mod tests {
     use std::time::Duration;
 
-    use cairn_client::{Buckets, MetaClient};
+    use cairn_cluster_client::{Buckets, MetaClient};
     use cairn_policy::CanonicalId;
     use cairn_runtime::{SystemClock, Tasks};
     use cairn_s3::dialect::Dialect;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::{Buckets, MetaClient, Objects, TopologyCache};
+use cairn_cluster_client::{Buckets, MetaClient, Objects, TopologyCache};
 use cairn_engine::Engine;
 use cairn_feed::{Handler, Runner};
 use cairn_keys::{Keys, KeysConfig};

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Buckets, MutateError};
+use cairn_cluster_client::{Buckets, MutateError};
 use cairn_runtime::{Metrics, Tasks};
 use cairn_types::id::BucketId;
 use cairn_types::name::BucketName;

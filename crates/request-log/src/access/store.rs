@@ -1,7 +1,7 @@
 //! Interface to the buckets that receive log objects.
 
 use bytes::Bytes;
-use cairn_client::{MutateError, QueryError};
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_types::id::BucketId;
 use futures::future::BoxFuture;
 

@@ -5,16 +5,16 @@ use std::error::Error;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use cairn_client::MetaClient;
+use cairn_cluster_client::MetaClient;
 use cairn_config::Member;
 use cairn_meta::ClusterIdentity;
 use cairn_meta::bootstrap::{self, Identity};
-use cairn_process::clients::attempts::Attempts;
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::Role;
 use cairn_rpc::socket::Dialer;
 use cairn_rpc::tls::NodeName;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_startup::clients::attempts::Attempts;
 use cairn_types::id::{ClusterId, GroupId, NodeId};
 use futures::future::join_all;
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_client::TopologyCache;
+use cairn_cluster_client::TopologyCache;
 use cairn_config::Member;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use cairn_client::{MetaClient, Peers, TopologyCache};
-use cairn_process::nodes::registration::{after_late_run, load_topology, register};
+use cairn_cluster_client::{MetaClient, Peers, TopologyCache};
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;
+use cairn_startup::nodes::registration::{after_late_run, load_topology, register};
 use cairn_types::cluster::{MetaNode, StorageNode};
 use cairn_types::id::{ClusterId, NodeId};
 use cairn_types::namespace::RootMutation;
@@ -175,7 +175,7 @@ mod tests {
         let check = CallerCheck::new(CLUSTER, NodeId::new(1), STORAGE_CALLERS);
         let service = InterceptedService::new(storage.service(), check);
         let router = cairn_rpc::server::builder(&metrics).add_service(service);
-        cairn_process::system::sockets::spawn_service(
+        cairn_startup::system::sockets::spawn_service(
             "storage service",
             &tasks,
             router.serve_with_incoming(incoming),

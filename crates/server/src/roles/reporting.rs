@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cairn_admin_api::status::{NotReadyReason, Readiness};
-use cairn_client::reports::{ProcessReport, WriteHealth};
-use cairn_client::{MetaClient, Reports};
+use cairn_cluster_client::reports::{ProcessReport, WriteHealth};
+use cairn_cluster_client::{MetaClient, Reports};
 use cairn_config::Role;
 use cairn_crypto::{KeyId, KeyRing};
 use cairn_master_key::MasterKeys;
-use cairn_process::keys::master_key::remedy_for_key_file;
-use cairn_process::monitoring::MonitoredProcess;
 use cairn_runtime::{Tasks, polling};
+use cairn_startup::keys::master_key::remedy_for_key_file;
+use cairn_startup::monitoring::MonitoredProcess;
 use cairn_status::inspect::SelfChecks;
 use cairn_types::namespace::APPLY_VERSION;
 use tokio::sync::watch;

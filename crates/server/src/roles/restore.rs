@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use cairn_backup::places::disks::{FoundDisks, collect_offers};
 use cairn_backup::restore::last_restore;
-use cairn_client::{MetaClient, TopologyCache};
+use cairn_cluster_client::{MetaClient, TopologyCache};
 use cairn_config::{Config, Member, Role};
 use cairn_crypto::KeyRing;
 use cairn_rpc::identity::{self, CallerCheck, claimed_node, claimed_role};

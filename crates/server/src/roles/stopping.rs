@@ -16,9 +16,9 @@ use cairn_admin::Authenticate;
 use cairn_admin::listener::stop::{StopControl, StopState, StopStatus};
 use cairn_config::RootCredentials;
 use cairn_policy::{CanonicalId, Credential, Identity};
-use cairn_process::services::root_user;
-use cairn_process::services::root_user::root_check;
 use cairn_runtime::SharedClock;
+use cairn_startup::services::root_user;
+use cairn_startup::services::root_user::root_check;
 use cairn_types::time::Timestamp;
 use tokio::sync::watch;
 

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use cairn_config::{Config, Role};
-use cairn_process::certificate::{self, PemFiles};
-use cairn_process::system::sockets::cannot_listen;
 use cairn_rpc::identity;
 use cairn_rpc::socket::{self, Dialer, Incoming};
 use cairn_rpc::tls::{Credentials, Tls, Validity};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, SystemClock, Tasks};
+use cairn_startup::certificate::{self, PemFiles};
+use cairn_startup::system::sockets::cannot_listen;
 use cairn_status::inspect::SelfChecks;
 
 /// Interval at which the remaining lifetime of the certificate is checked.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use cairn_admin_api::status::Edition;
-use cairn_client::{MetaClient, QueryError, WorkRecords};
+use cairn_cluster_client::{MetaClient, QueryError, WorkRecords};
 use cairn_runtime::{atomic_file, threads};
 use cairn_types::id::ClusterId;
 use tokio::time::timeout;

@@ -117,7 +117,7 @@ fn is_source_missing(status: &ClusterStatus, kind: FindingKind) -> bool {
 #[cfg(test)]
 mod tests {
     use cairn_admin_api::status::{AlertsStatus, ServiceState, example};
-    use cairn_client::reports::{ListedProcess, ProcessList, ProcessReport, Role};
+    use cairn_cluster_client::reports::{ListedProcess, ProcessList, ProcessReport, Role};
     use cairn_types::id::NodeId;
     use cairn_types::time::Timestamp;
 

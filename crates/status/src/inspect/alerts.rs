@@ -2,7 +2,7 @@
 
 use cairn_admin_api::status::{AlertsStatus, AlertsView, ClusterStatus, Finding, FindingKind};
 use cairn_admin_api::units::{listed, name_order};
-use cairn_client::reports::ProcessList;
+use cairn_cluster_client::reports::ProcessList;
 
 use super::metadata::report::MetadataReport;
 
@@ -109,7 +109,7 @@ fn check_other_roles(list: &ProcessList) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use cairn_admin_api::status::{ChannelStatus, example};
-    use cairn_client::reports::{ListedProcess, ProcessReport, Role};
+    use cairn_cluster_client::reports::{ListedProcess, ProcessReport, Role};
     use cairn_types::id::NodeId;
 
     use super::*;

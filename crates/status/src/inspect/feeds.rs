@@ -9,7 +9,7 @@ use std::time::Duration;
 use cairn_admin_api::printable;
 use cairn_admin_api::status::{ConsumerStatus, FeedsSummary, Finding, FindingKind, Subject};
 use cairn_admin_api::units::{Seconds, counted};
-use cairn_client::{Buckets, QueryError};
+use cairn_cluster_client::{Buckets, QueryError};
 use cairn_runtime::Mutex;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::FEED_VERSION;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_runtime::Mutex;
 use cairn_types::id::Epoch;
 

@@ -4,8 +4,8 @@ use cairn_admin_api::status::{
     ClusterStatus, Finding, MasterKeyStatus, STATUS_TIMEOUT, ServerStatus,
 };
 use cairn_admin_api::units::name_order;
-use cairn_client::reports::{ProcessList, ProcessReport, Role, WriteHealth};
-use cairn_client::topology::Layout;
+use cairn_cluster_client::reports::{ProcessList, ProcessReport, Role, WriteHealth};
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::ChosenVoters;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::data;

@@ -1,7 +1,7 @@
 //! Findings for the parts of a status that could not be collected. Does no I/O.
 
 use cairn_admin_api::status::{ClusterStatus, Finding, FindingKind};
-use cairn_client::reports::ProcessList;
+use cairn_cluster_client::reports::ProcessList;
 
 /// Reports a list that no metadata node has returned. `list` is `None` if this process runs all roles.
 pub(super) fn check_list(list: Option<&ProcessList>, known: &[Finding]) -> Option<Finding> {

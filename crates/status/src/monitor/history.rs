@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::{ClusterStatus, DiskStatus, MetaRows};
-use cairn_client::{Buckets, MetaClient, QueryError, WorkRecords};
+use cairn_cluster_client::{Buckets, MetaClient, QueryError, WorkRecords};
 use cairn_types::cluster::DiskState;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};

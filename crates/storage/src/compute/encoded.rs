@@ -1,8 +1,8 @@
 //! Decoding of an array whose cells lie on this node and on others.
 
 use bytes::Bytes;
-use cairn_client::Decoder;
-use cairn_client::shards::{DecodedCells, Decoding};
+use cairn_cluster_client::Decoder;
+use cairn_cluster_client::shards::{DecodedCells, Decoding};
 use cairn_compute::{DecodeError, Output};
 use cairn_crypto::body::Decryptor;
 use cairn_erasure::{CELL_LEN_MAX, FRAME_LEN};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_client::shards::{CellRange, ReducedCells, ShardAddress};
+use cairn_cluster_client::shards::{CellRange, ReducedCells, ShardAddress};
 use cairn_compute::{ReduceError, Reducer, Reduction};
 use cairn_crypto::body::{DecryptError, Decryptor};
 use cairn_runtime::LowPriorityPool;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::shards::{CellRange, RequestedFrames, ShardAddress};
+use cairn_cluster_client::shards::{CellRange, RequestedFrames, ShardAddress};
 use cairn_erasure::frame::verify_frames;
 use futures::StreamExt;
 use futures::future::BoxFuture;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 
-use cairn_client::ShardErrorKind;
-use cairn_client::shards::{Rebuilt, RequestedCell, SOURCE_CELLS_LEN_MAX, SourceCell};
+use cairn_cluster_client::ShardErrorKind;
+use cairn_cluster_client::shards::{Rebuilt, RequestedCell, SOURCE_CELLS_LEN_MAX, SourceCell};
 use cairn_erasure::ShardRoot;
 use cairn_runtime::{Tasks, timer_now};
 use cairn_types::id::DiskId;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::ShardErrorKind;
-use cairn_client::shards::{RootedShard, SourceCell};
+use cairn_cluster_client::ShardErrorKind;
+use cairn_cluster_client::shards::{RootedShard, SourceCell};
 use cairn_erasure::codec::restore_cell;
 use cairn_erasure::frame::{frame_hashes, verify_frames};
 use cairn_runtime::{threads, timer_now};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::shards::{CellRange, Decoding, ShardAddress};
+use cairn_cluster_client::shards::{CellRange, Decoding, ShardAddress};
 use cairn_compute::Reduction;
 use cairn_crypto::DataKey;
 use cairn_crypto::body::{BodyKey, Decryptor, PackageId, PackageRun};

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cairn_client::shards::{ScrubProgress, slow_disks};
+use cairn_cluster_client::shards::{ScrubProgress, slow_disks};
 use cairn_rpc::bytes::from_u128;
 use cairn_rpc::proto::storage as proto;
 use cairn_types::cluster::DiskHealth;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::shards::{
+use cairn_cluster_client::shards::{
     BATCH_LEN_MAX, BATCH_SHARDS_MAX, Rebuilt, RequestedCell, RootedShard, SOURCE_CELLS_LEN_MAX,
     SourceCell,
 };

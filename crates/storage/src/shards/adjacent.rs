@@ -4,7 +4,7 @@ use std::future::ready;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_client::shards::FrameCheck;
+use cairn_cluster_client::shards::FrameCheck;
 use cairn_types::id::BlobId;
 use futures::{Stream, StreamExt, stream};
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::shards::{BATCH_SHARDS_MAX, RequestedCell, SourceCell};
+use cairn_cluster_client::shards::{BATCH_SHARDS_MAX, RequestedCell, SourceCell};
 use cairn_runtime::{Mutex, Tasks, timer_now};
 use futures::future::join_all;
 use tokio::sync::oneshot;

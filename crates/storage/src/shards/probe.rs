@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::MutexGuard;
 use std::time::Duration;
 
-use cairn_client::shards::{DiskLatency, Latency};
+use cairn_cluster_client::shards::{DiskLatency, Latency};
 use cairn_runtime::Mutex;
 use cairn_runtime::metrics::gauge_value;
 

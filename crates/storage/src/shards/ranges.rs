@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_client::shards::CellRange;
+use cairn_cluster_client::shards::CellRange;
 use cairn_erasure::FRAME_LEN;
 use cairn_runtime::LowPriorityPool;
 use cairn_types::id::BlobId;

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_client::shards::FrameCheck;
+use cairn_cluster_client::shards::FrameCheck;
 use cairn_erasure::frame::{FRAME_LEN, HASH_LEN, verify_frames};
 use cairn_runtime::disk_sleep;
 use cairn_runtime::metrics::Timer;

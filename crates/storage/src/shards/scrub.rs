@@ -11,7 +11,7 @@ mod schedule;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-use cairn_client::shards::ScrubProgress;
+use cairn_cluster_client::shards::ScrubProgress;
 use cairn_runtime::{Mutex, disk_sleep};
 use cairn_types::time::Timestamp;
 

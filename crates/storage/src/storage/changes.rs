@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::shards::AddedDisk;
+use cairn_cluster_client::shards::AddedDisk;
 use cairn_runtime::threads;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::DiskId;

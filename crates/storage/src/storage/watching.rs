@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::TopologyCache;
+use cairn_cluster_client::TopologyCache;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 
 use super::{DiskSlot, Storage};

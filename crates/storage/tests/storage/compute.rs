@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cairn_client::shards::{CellRange, Decoding, EncryptedPiece, ShardAddress};
-use cairn_client::{ShardClient, ShardErrorKind};
+use cairn_cluster_client::shards::{CellRange, Decoding, EncryptedPiece, ShardAddress};
+use cairn_cluster_client::{ShardClient, ShardErrorKind};
 use cairn_compute::{
     Compression, DataType, DecodeError, Encoding, Filter, Operation, Reducer, Reduction,
     ReductionSpec,
@@ -291,7 +291,7 @@ async fn call_that_waits_for_the_processor_stays_alive_blocks_no_read_and_can_be
         // Longer than the client waits for a silent node.
         let (reply, ()) = tokio::join!(tokio::time::timeout(Duration::from_secs(2), call), async {
             soon("the call has memory", async || cluster.memory_used() > 0).await;
-            let slice = cairn_client::shards::RequestedFrames {
+            let slice = cairn_cluster_client::shards::RequestedFrames {
                 stripe: 0,
                 first_frame: 0,
                 frame_count: 1,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::shards::FrameCheck;
+use cairn_cluster_client::shards::FrameCheck;
 use cairn_runtime::Clock;
 use cairn_storage::disk::Disk;
 use cairn_storage::index::{Batch, Index};

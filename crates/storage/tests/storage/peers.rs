@@ -1,6 +1,6 @@
 //! Client for several storage nodes, without metadata.
 
-use cairn_client::{ShardClient, TopologyCache};
+use cairn_cluster_client::{ShardClient, TopologyCache};
 use cairn_rpc::in_process::InProcess;
 use cairn_runtime::{Metrics, SystemClock};
 use cairn_storage::Storage;

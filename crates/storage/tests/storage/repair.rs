@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::shards::{
+use cairn_cluster_client::shards::{
     FrameCheck, Rebuild, Rebuilt, RequestedFrames, RootedShard, ShardAddress, ShardSummary,
 };
-use cairn_client::{ShardClient, ShardError, ShardErrorKind};
+use cairn_cluster_client::{ShardClient, ShardError, ShardErrorKind};
 use cairn_erasure::{Geometry, codec};
 use cairn_rpc::bytes::from_u128;
 use cairn_rpc::in_process::{InProcess, Services, in_process};

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::shards::{DiskSummary, slow_among};
-use cairn_client::topology::Layout;
+use cairn_cluster_client::shards::{DiskSummary, slow_among};
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::{Disk, DiskCondition, DiskHealth};
 use cairn_types::id::{DiskId, NodeId};
 
@@ -160,7 +160,7 @@ impl NodeReports {
 
 #[cfg(test)]
 mod tests {
-    use cairn_client::shards::ScrubProgress;
+    use cairn_cluster_client::shards::ScrubProgress;
     use cairn_testkit::topology::{empty_topology, storage_node};
     use cairn_types::cluster::{Maintenance, StorageNode, Topology};
 

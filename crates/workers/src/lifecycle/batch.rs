@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cairn_client::QueryError;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::QueryError;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::id::BucketId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{KeyDecision, KeyHistory};

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use cairn_client::{Blobs, Changes};
+use cairn_cluster_client::{Blobs, Changes};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_runtime::metrics::gauge_value;
 use cairn_types::id::BucketId;

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use cairn_client::topology::Layout;
-use cairn_client::{Feeds, MutateError, QueryError, Schedule};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{Feeds, MutateError, QueryError, Schedule};
 use cairn_lifecycle::{Conditions, Configuration, Destination, Evaluation};
 use cairn_runtime::{Mutex, millis};
 use cairn_types::id::{BucketId, GroupId};

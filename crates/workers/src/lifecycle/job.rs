@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cairn_client::Schedule;
+use cairn_cluster_client::Schedule;
 use cairn_lifecycle::{Transfer, TransferKind, Work};
 use cairn_runtime::{millis, random};
 use cairn_types::id::VersionId;

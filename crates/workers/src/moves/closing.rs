@@ -14,9 +14,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use cairn_census::reports::Obstacle;
-use cairn_client::shards::ShardSummary;
-use cairn_client::topology::Layout;
-use cairn_client::{ShardError, ShardErrorKind};
+use cairn_cluster_client::shards::ShardSummary;
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{ShardError, ShardErrorKind};
 use cairn_types::cluster::{MemberMove, PlacementGroup};
 use cairn_types::id::{DiskId, Epoch};
 use cairn_types::namespace::MaintenanceMutation;

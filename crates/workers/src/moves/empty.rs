@@ -8,8 +8,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use cairn_client::QueryError;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::QueryError;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::{PlacementGroup, Profile};
 use cairn_types::id::{BlobId, DiskId, Epoch, PlacementGroupId};
 use cairn_types::namespace::MaintenanceMutation;

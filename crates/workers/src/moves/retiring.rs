@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use cairn_census::conversion;
 use cairn_census::retirement::{is_allowed, surplus};
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId};

@@ -8,9 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_census::Page;
-use cairn_client::ShardError;
-use cairn_client::shards::ShardSummary;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::ShardError;
+use cairn_cluster_client::shards::ShardSummary;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::{DiskHealth, PlacementGroup};
 use cairn_types::id::{BlobId, DiskId, GroupId, PlacementGroupId};
 use cairn_types::namespace::DIGEST_VERSION;

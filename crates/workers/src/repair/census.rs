@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use cairn_census::reports::CENSUS_RECORD;
 use cairn_census::{Census, GroupTotals, PASS_RECORD, Pass};
-use cairn_client::QueryError;
+use cairn_cluster_client::QueryError;
 use cairn_runtime::Mutex;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::cluster::DiskHealth;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_client::Changes;
+use cairn_cluster_client::Changes;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_runtime::polling;
 use cairn_types::cluster::DiskHealth;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_census::reports::Obstacle;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::{DiskHealth, PlacementGroup};
 use cairn_types::id::DiskId;
 

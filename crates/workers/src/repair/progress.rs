@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_census::RepairReport;
 use cairn_census::reports::{Obstacle, REPAIR_RECORD, disks_hash};
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::{Mutex, millis};
 

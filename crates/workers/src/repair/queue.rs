@@ -7,7 +7,7 @@ use std::time::Duration;
 use cairn_census::Census;
 use cairn_census::reports::Obstacle;
 use cairn_census::schedule::{self, Job, Load};
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_runtime::jobs::{self, DiskNeed, Interval, NoGroups};
 use cairn_runtime::{Backoff, Mutex};
 use cairn_types::cluster::DiskHealth;

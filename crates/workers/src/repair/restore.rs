@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_census::{BlobSurvey, Presence, ShardSurvey};
-use cairn_client::topology::Layout;
-use cairn_client::{QueryError, ShardError};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{QueryError, ShardError};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, DiskId, GroupId};
 use cairn_types::namespace::data::BlobEntry;

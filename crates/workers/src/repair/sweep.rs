@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_census::{BlobSurvey, Presence, ShardSurvey};
-use cairn_client::QueryError;
-use cairn_client::shards::{BATCH_LEN_MAX, BATCH_SHARDS_MAX, batch_len};
-use cairn_client::topology::Layout;
+use cairn_cluster_client::QueryError;
+use cairn_cluster_client::shards::{BATCH_LEN_MAX, BATCH_SHARDS_MAX, batch_len};
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::{DiskHealth, PlacementGroup};
 use cairn_types::id::{BlobId, DiskId, PlacementGroupId};
 use cairn_types::namespace::data::BlobEntry;

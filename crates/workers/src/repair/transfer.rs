@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_census::schedule::Job;
-use cairn_client::ShardError;
-use cairn_client::shards::{
+use cairn_cluster_client::ShardError;
+use cairn_cluster_client::shards::{
     BATCH_LEN_MAX, BATCH_SHARDS_MAX, Rebuild, Rebuilt, ShardSummary, batch_len,
 };
 use cairn_types::cluster::PlacementGroup;

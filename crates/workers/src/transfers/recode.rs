@@ -1,7 +1,7 @@
 //! Re-encoding of a version to the pool of another storage class, blob by blob.
 
-use cairn_client::QueryError;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::QueryError;
+use cairn_cluster_client::topology::Layout;
 use cairn_engine::Recoded;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, PoolId};

@@ -3,7 +3,7 @@
 use std::io;
 
 use bytes::Bytes;
-use cairn_client::{MutateError, RestoreAttempt};
+use cairn_cluster_client::{MutateError, RestoreAttempt};
 use cairn_engine::{DeclaredChecksums, RestoreError, Source, StageError, stored_bodies};
 use cairn_s3_client::ObjectSeries;
 use cairn_types::namespace::Refusal;

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cairn_client::Changes;
+use cairn_cluster_client::Changes;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_runtime::polling;
 use cairn_types::archive::RemoteCopy;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cairn_census::reports::CENSUS_RECORD;
 use cairn_census::{Census, GroupTotals, PASS_RECORD};
-use cairn_client::shards::Rebuild;
-use cairn_client::{Blobs, WorkRecords};
+use cairn_cluster_client::shards::Rebuild;
+use cairn_cluster_client::{Blobs, WorkRecords};
 use cairn_dev_tests::body::Pattern;
 use cairn_testkit::cluster::shard_client;
 use cairn_testkit::wait::until;

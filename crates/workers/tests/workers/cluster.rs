@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::{Buckets, MetaClient, ShardClient, TopologyCache};
+use cairn_cluster_client::{Buckets, MetaClient, ShardClient, TopologyCache};
 use cairn_dev_tests::body::Pattern;
 use cairn_engine::{Config, DeclaredChecksums, Dependencies, Engine, Source, Target};
 use cairn_runtime::{Clock, CpuPool, Metrics, SharedClock, SystemClock, Tasks};

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cairn_client::{Blobs, MutateError};
+use cairn_cluster_client::{Blobs, MutateError};
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::rng::Rng;
 use cairn_engine::{Engine, ObjectMetadata, StageOptions, StagedBody};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cairn_census::Census;
 use cairn_census::planning::ensure_pool;
 use cairn_census::reports::{CENSUS_RECORD, GroupCensus};
-use cairn_client::{TopologyCache, WorkRecords};
+use cairn_cluster_client::{TopologyCache, WorkRecords};
 use cairn_runtime::{Metrics, Tasks};
 use cairn_testkit::catalog_node::{CatalogNode, TimerClock};
 use cairn_testkit::cluster::{ClusterSetup, shard_client};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cairn_client::{Blobs, WorkRecords};
+use cairn_cluster_client::{Blobs, WorkRecords};
 use cairn_dev_tests::body::Pattern;
 use cairn_engine::Engine;
 use cairn_runtime::ManualClock;

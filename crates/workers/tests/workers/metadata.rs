@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
-use cairn_client::Blobs;
+use cairn_cluster_client::Blobs;
 use cairn_rpc::proto::meta::{BackupStatus, GroupStatus};
 use cairn_runtime::{Mutex, SystemClock};
 use cairn_testkit::catalog_node::CatalogNode;

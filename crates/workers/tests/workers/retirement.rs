@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cairn_client::Blobs;
-use cairn_client::meta::MetaBackup;
+use cairn_cluster_client::Blobs;
+use cairn_cluster_client::meta::MetaBackup;
 use cairn_dev_tests::body::Pattern;
 use cairn_engine::Engine;
 use cairn_testkit::wait::until;

@@ -1,6 +1,6 @@
 //! A topology that exceeds the size of a message still reaches every process.
 
-use cairn_client::TopologyCache;
+use cairn_cluster_client::TopologyCache;
 use cairn_runtime::{SystemClock, Tasks};
 use cairn_testkit::cluster;
 use cairn_testkit::topology::{NODE, POOL, pool_creation, registration};

@@ -122,7 +122,7 @@ const ABSENCES: &[Absence] = &[
         scope: Scope::Outside(&[
             "crates/rpc/",
             "crates/schema/",
-            "crates/client/",
+            "crates/cluster-client/",
             "crates/backup/src/places/disks/service",
             "crates/catalog/src/record",
             "crates/*/src/service",
@@ -139,7 +139,7 @@ const ABSENCES: &[Absence] = &[
             "crates/runtime/",
             // A heartbeat, the two ends of the watch of a log, and a check within a transfer.
             "crates/server/src/roles/reporting.rs",
-            "crates/client/src/meta/changes.rs",
+            "crates/cluster-client/src/meta/changes.rs",
             "crates/meta/src/service/metadata/changes.rs",
             "crates/gateway/src/replication_rights.rs",
             // Waits for a leadership or a new group, which start and end jobs.

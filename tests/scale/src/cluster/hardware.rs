@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cairn_client::shards::{DiskSummary, ScrubProgress};
-use cairn_client::topology::Layout;
+use cairn_cluster_client::shards::{DiskSummary, ScrubProgress};
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::{self, DiskHealth, Location, StorageNode};
 use cairn_types::id::{DiskId, NodeId, PlacementGroupId};
 use cairn_types::namespace::RootMutation;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::MetaClient;
+use cairn_cluster_client::MetaClient;
 use cairn_runtime::{Mutex, SystemClock, Tasks};
 use cairn_schema::proto;
 use cairn_testkit::catalog_node::CatalogNode;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_census::schedule::{self, Job, Load};
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::id::{BlobId, Epoch, GroupId, PlacementGroupId};
 
 use super::hardware::{Hardware, position};

@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use cairn_census::planning::{ensure_pool, extend_pool};
 use cairn_census::reports::{CENSUS_RECORD, GroupCensus};
 use cairn_census::{Census, filling};
-use cairn_client::{MetaClient, TopologyCache, WorkRecords};
+use cairn_cluster_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_erasure::geometry::DEFAULT_CELL_LEN;
 use cairn_runtime::{Mutex, Tasks};
 use cairn_types::cluster::Profile;

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use cairn_census::{BlobSurvey, Page, Presence};
-use cairn_client::topology::Layout;
-use cairn_client::{Buckets, Objects, QueryError};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{Buckets, Objects, QueryError};
 use cairn_types::id::{BucketId, UploadId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{BlobHolder, HELD_PART_OFFSET, ListVersions};

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, HashMap};
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::steps::{self, TimeLimit, Work};
-use cairn_client::shards::ShardSummary;
-use cairn_client::topology::Layout;
-use cairn_client::{Blobs, QueryError, ShardClient, ShardError};
+use cairn_cluster_client::shards::ShardSummary;
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{Blobs, QueryError, ShardClient, ShardError};
 use cairn_types::id::{BlobId, DiskId, GroupId};
 use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};

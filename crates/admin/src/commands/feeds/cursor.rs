@@ -1,7 +1,7 @@
 //! An operator's changes of a consumer's progress: replay, skip, and the reset of the count of missed changes.
 
 use cairn_admin_api::{ChangeError, printable};
-use cairn_client::Feeds;
+use cairn_cluster_client::Feeds;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::feed::{Consumer, ConsumerKind, FeedPage, Position, Progress};
 use serde::{Deserialize, Serialize};

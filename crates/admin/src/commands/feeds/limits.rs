@@ -3,7 +3,7 @@
 use cairn_access_admin::buckets::{ATTEMPTS, bucket_name, keeps_changing};
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::units::{Seconds, Size};
-use cairn_client::settings::BucketWithSettings;
+use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_s3::change_feed::{BYTES_MIN, RETENTION_LIMIT};
 use cairn_types::namespace::FEED_VERSION;
 use cairn_types::namespace::feed::{FeedId, FeedLimits, Stream};

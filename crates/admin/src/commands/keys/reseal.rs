@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::steps::{self, TimeLimit, Work};
-use cairn_client::MutateError;
+use cairn_cluster_client::MutateError;
 use cairn_keys::{KeyError, Keys, ResealedPage};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::key_names::{IDENTITY_KEY, key_name};

@@ -1,7 +1,7 @@
 //! Access to the bucket of a rewind.
 
 use cairn_access_admin::buckets::BucketAdmin;
-use cairn_client::settings::BucketWithSettings;
+use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_policy::ownership::Ownership;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;
 use cairn_s3_client::{Listing, ListingKind, Marker, Object, Request};

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use cairn_client::uploads::Completion;
+use cairn_cluster_client::uploads::Completion;
 use cairn_engine::{EarlierUpload, FilledUpload, ForeignVersion, StagedBody, Target};
 use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind};
 use cairn_types::etag::ETag;

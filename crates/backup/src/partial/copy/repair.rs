@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use cairn_client::{Blobs, MutateError, QueryError};
+use cairn_cluster_client::{Blobs, MutateError, QueryError};
 use cairn_engine::RestoreError;
 use cairn_types::id::{BlobId, VersionId};
 use cairn_types::name::ObjectKey;

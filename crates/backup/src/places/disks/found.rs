@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_crypto::{KeyId, KeyRing};
 use cairn_meta::BackupStore;
 use cairn_storage::OfflineDisk;

@@ -5,7 +5,7 @@ pub(crate) mod offers;
 use std::io;
 use std::time::Duration;
 
-use cairn_client::ShardClient;
+use cairn_cluster_client::ShardClient;
 use cairn_rpc::bytes::from_u128;
 use cairn_rpc::proto::backup::pieces_client::PiecesClient;
 use cairn_rpc::server::MAX_PIECE_MESSAGE_LEN;

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::{ShardClient, TopologyCache};
+use cairn_cluster_client::{ShardClient, TopologyCache};
 use cairn_crypto::KeyRing;
 use cairn_meta::{BackupStore, DiskUpkeep};
 use cairn_runtime::{Mutex, SharedClock};

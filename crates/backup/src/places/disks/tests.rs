@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::TopologyCache;
+use cairn_cluster_client::TopologyCache;
 use cairn_crypto::{KeyRing, MasterKey};
 use cairn_meta::{BackupStore, DiskUpkeep};
 use cairn_rpc::proto::backup::piece_request::Action;

@@ -4,8 +4,8 @@
 use anyhow::{Context, Result};
 use cairn_census::conversion::Conversion;
 use cairn_census::restore::{RestorePlan, RestoreProgress};
-use cairn_client::topology::Layout;
-use cairn_client::{Blobs, MutateError};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{Blobs, MutateError};
 use cairn_runtime::random;
 use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::data::{BlobEntry, Sharers};

@@ -7,7 +7,7 @@ use cairn_admin_api::units::{Size, counted};
 use cairn_census::planning::{of_class, present_disks};
 use cairn_census::restore::{FormerClass, RestorePlan, RestoreState};
 use cairn_census::storage_classes::{MappingError, map_to_pool};
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::Profile;
 use cairn_types::storage_class::{StorageClass, disk_class_name};
 

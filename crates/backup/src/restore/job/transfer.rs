@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use cairn_client::{Blobs, MutateError};
+use cairn_cluster_client::{Blobs, MutateError};
 use cairn_engine::{DeclaredChecksums, Engine, RestoreError, Source, StageError};
 use cairn_runtime::process;
 use cairn_types::id::{BlobId, GroupId};

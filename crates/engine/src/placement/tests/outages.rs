@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_client::topology::{Layout, pools};
+use cairn_cluster_client::topology::{Layout, pools};
 use cairn_erasure::placement::plan;
 use cairn_types::cluster::{Disk, Location, PlacementGroup, Pool, Profile, StorageNode, Topology};
 use cairn_types::id::{DiskId, Epoch, NodeId, PlacementGroupId, PoolId};

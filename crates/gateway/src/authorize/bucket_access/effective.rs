@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use cairn_client::MutateError;
+use cairn_cluster_client::MutateError;
 use cairn_policy::CanonicalId;
 use cairn_policy::acl::Acl;
 use cairn_policy::authorization::{AllowReason, Decision};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cairn_client::Indexed;
+use cairn_cluster_client::Indexed;
 use cairn_engine::{Engine, READ_ATTEMPTS_MAX, ReadError};
 use cairn_import::{ImportError, Link, Lookup, Phase, is_at_source};
 use cairn_policy::Action;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_client::Indexed;
+use cairn_cluster_client::Indexed;
 use cairn_engine::Engine;
 use cairn_policy::Action;
 use cairn_policy::authorization::Decision;

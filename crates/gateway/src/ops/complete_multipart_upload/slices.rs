@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_client::MutateError;
+use cairn_cluster_client::MutateError;
 use cairn_engine::{Engine, StageOptions, StagedBody};
 use cairn_keys::Keys;
 use cairn_s3::input::CompleteUploadInput;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_client::Indexed;
+use cairn_cluster_client::Indexed;
 use cairn_engine::Engine;
 use cairn_s3::input::{ReadObjectInput, ReadPlan};
 use cairn_s3::operations::Operation;

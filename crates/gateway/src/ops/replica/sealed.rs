@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_client::uploads::Completion;
+use cairn_cluster_client::uploads::Completion;
 use cairn_crypto::DataKey;
 use cairn_engine::{Engine, ObjectMetadata, StageOptions, StagedBody, Target};
 use cairn_s3::body::BodyDeclaration;

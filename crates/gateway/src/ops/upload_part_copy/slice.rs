@@ -6,7 +6,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use cairn_client::{Indexed, MutateError};
+use cairn_cluster_client::{Indexed, MutateError};
 use cairn_engine::{CommittedPart, CopyFrom, Engine, StageOptions};
 use cairn_s3::input::UploadPartCopyInput;
 use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_config::Member;
 use cairn_runtime::atomic_file;
 use cairn_runtime::threads;

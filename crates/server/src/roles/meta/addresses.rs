@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use cairn_client::TopologyCache;
+use cairn_cluster_client::TopologyCache;
 use cairn_meta::Dial;
 use cairn_rpc::identity::Role;
 use cairn_rpc::socket::Dialer;

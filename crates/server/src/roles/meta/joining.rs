@@ -4,14 +4,14 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use cairn_client::MetaClient;
+use cairn_cluster_client::MetaClient;
 use cairn_config::Config;
 use cairn_meta::{ClusterIdentity, GenesisError, Meta, bootstrap};
-use cairn_process::clients::attempts::Attempts;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;
 use cairn_rpc::status::is_misdirected;
 use cairn_runtime::random;
+use cairn_startup::clients::attempts::Attempts;
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::ClusterId;
 use cairn_types::namespace::{RootMutation, RootQuery, RootView};
@@ -326,10 +326,10 @@ mod tests {
 
     use cairn_admin::listener::AdminListener;
     use cairn_config::{Aliases, Environment, RootKeys};
-    use cairn_process::context::ProcessContext;
-    use cairn_process::keys::master_key::Secrets;
     use cairn_rpc::socket::{Incoming, listen};
     use cairn_runtime::{Metrics, SystemClock, Tasks};
+    use cairn_startup::context::ProcessContext;
+    use cairn_startup::keys::master_key::Secrets;
     use futures::future::{join_all, try_join_all};
 
     use super::*;
@@ -375,7 +375,7 @@ mod tests {
                 members: KnownMembers::new(config.members().unwrap()),
                 checks,
                 config,
-                remotes: cairn_process::clients::remotes::Remotes::default(),
+                remotes: cairn_startup::clients::remotes::Remotes::default(),
                 audit: cairn_request_log::AuditLog::default(),
                 console: AdminListener::new(context.metrics.clone(), readiness.probe(stop.clone())),
                 context,

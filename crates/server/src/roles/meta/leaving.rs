@@ -6,12 +6,12 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use cairn_client::MetaClient;
-use cairn_client::meta::ReplicaStatus;
+use cairn_cluster_client::MetaClient;
+use cairn_cluster_client::meta::ReplicaStatus;
 use cairn_meta::{GroupStatus, Meta};
-use cairn_process::clients::attempts::Attempts;
-use cairn_process::nodes::registration::load_topology;
 use cairn_runtime::threads;
+use cairn_startup::clients::attempts::Attempts;
+use cairn_startup::nodes::registration::load_topology;
 use cairn_types::cluster::ReplicaState;
 use cairn_types::id::NodeId;
 use futures::future::join_all;

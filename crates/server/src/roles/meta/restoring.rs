@@ -6,12 +6,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use cairn_backup::restore::{NodeContents, new_target};
 use cairn_meta::Meta;
-use cairn_process::clients::Clients;
-use cairn_process::clients::attempts::Attempts;
-use cairn_process::restore;
-use cairn_process::system::shutdown;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{Backoff, Tasks};
+use cairn_startup::clients::Clients;
+use cairn_startup::clients::attempts::Attempts;
+use cairn_startup::restore;
+use cairn_startup::system::shutdown;
 
 use super::joining::{is_first, missing};
 use super::workers::responsibility;

@@ -6,10 +6,10 @@ use anyhow::Result;
 use cairn_backup::schedule::{LocalMetadata, LocalNode};
 use cairn_backup::service::BackupService;
 use cairn_meta::Meta;
-use cairn_process::backup::BackupParts;
-use cairn_process::clients::Clients;
-use cairn_process::services::Services;
 use cairn_runtime::Tasks;
+use cairn_startup::backup::BackupParts;
+use cairn_startup::clients::Clients;
+use cairn_startup::services::Services;
 use cairn_workers::{CallRecoder, IsResponsible, Planner};
 
 use crate::roles::Process;

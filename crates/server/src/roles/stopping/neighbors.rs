@@ -4,9 +4,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use cairn_client::meta::ReplicaStatus;
-use cairn_client::topology::Layout;
-use cairn_client::{MetaClient, TopologyCache};
+use cairn_cluster_client::meta::ReplicaStatus;
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{MetaClient, TopologyCache};
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;

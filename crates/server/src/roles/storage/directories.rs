@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_runtime::threads;
 use cairn_storage::disk::Disk as _;
 use cairn_storage::disk::posix::PosixDisk;

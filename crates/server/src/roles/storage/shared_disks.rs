@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_admin_api::Medium;
-use cairn_client::shards::SharedDisk;
+use cairn_cluster_client::shards::SharedDisk;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::threads;
 use cairn_storage::Storage;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cairn_admin_api::status::{BackupGap, BackupGapKind, FullBackup};
 use cairn_admin_api::units::listed;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::storage_class::StorageClass;
 
 use super::metadata::check_small_objects;

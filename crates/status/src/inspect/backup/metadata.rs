@@ -3,7 +3,7 @@
 use cairn_admin_api::json;
 use cairn_admin_api::status::{BackupActivity, BackupGap, BackupSummary, Finding, FindingKind};
 use cairn_admin_api::units::{Size, span};
-use cairn_client::meta::MetaBackup;
+use cairn_cluster_client::meta::MetaBackup;
 use cairn_types::word::Extensible;
 use serde::{Deserialize, Serialize};
 

@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 use cairn_admin_api::printable::{self, AWS_CLI, quote};
 use cairn_admin_api::status::{Finding, FindingKind};
 use cairn_admin_api::units::Time;
-use cairn_client::{Buckets, QueryError};
+use cairn_cluster_client::{Buckets, QueryError};
 use cairn_identity::{
     DEFAULT_ACCOUNT, Directory, Entity, Group, IdentityService, ManagedPolicy, Permissions, Role,
     User,

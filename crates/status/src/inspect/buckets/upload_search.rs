@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Buckets, MetaClient, QueryError, Schedule, TopologyCache, Uploads};
+use cairn_cluster_client::{Buckets, MetaClient, QueryError, Schedule, TopologyCache, Uploads};
 use cairn_lifecycle::Configuration;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::{millis, polling};

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use cairn_admin_api::status::{Finding, FindingKind};
 use cairn_admin_api::units::Size;
-use cairn_client::reports::ProcessReport;
+use cairn_cluster_client::reports::ProcessReport;
 
 use crate::inspect::processes::self_checks::AbandonedUploads;
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Blobs, MetaClient, QueryError};
+use cairn_cluster_client::{Blobs, MetaClient, QueryError};
 use cairn_runtime::{Mutex, SharedClock};
 use cairn_types::id::{BlobId, GroupId, PlacementGroupId};
 use futures::future::join_all;

@@ -2,7 +2,7 @@
 
 use cairn_admin_api::status::{DiskStateName, Finding, FindingKind};
 use cairn_admin_api::units::counted;
-use cairn_client::shards::DiskSummary;
+use cairn_cluster_client::shards::DiskSummary;
 use cairn_types::cluster::{DiskCondition, DiskHealth, DiskState};
 use cairn_types::id::DiskId;
 use cairn_types::time::Timestamp;

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use cairn_client::shards::{DiskSummary, NodeDescription};
-use cairn_client::topology::Layout;
+use cairn_cluster_client::shards::{DiskSummary, NodeDescription};
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::{PlacementGroup, StorageNode};
 use cairn_types::id::{DiskId, NodeId, PoolId};
 

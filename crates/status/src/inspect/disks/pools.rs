@@ -1,7 +1,7 @@
 //! State and problems of the pools. Does no I/O.
 
 use cairn_admin_api::status::{Finding, FindingKind, PoolStatus};
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 
 use super::inventory::GroupSummary;
 

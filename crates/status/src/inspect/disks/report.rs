@@ -6,7 +6,7 @@ use cairn_admin_api::status::{
     NodeStatus, PoolStatus, ServerStatus, ServiceState, Sharing, Subject,
 };
 use cairn_admin_api::units::counted;
-use cairn_client::shards::DiskSummary;
+use cairn_cluster_client::shards::DiskSummary;
 use cairn_types::cluster::{Disk, DiskCondition, PlacementGroup, StorageNode};
 use cairn_types::id::DiskId;
 

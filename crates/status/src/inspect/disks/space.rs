@@ -2,7 +2,7 @@
 
 use cairn_admin_api::status::{Finding, FindingKind, MetaDiskStatus};
 use cairn_admin_api::units::{Roughly, Size, span};
-use cairn_client::shards::DiskSummary;
+use cairn_cluster_client::shards::DiskSummary;
 
 /// Free space below which a disk is reported as full.
 ///

@@ -1,7 +1,7 @@
 //! Encryption of new objects, from the settings that the gateways report. Does no I/O.
 
 use cairn_admin_api::status::{EncryptionStatus, Finding, FindingKind};
-use cairn_client::reports::ProcessReport;
+use cairn_cluster_client::reports::ProcessReport;
 use cairn_master_key::share_one_of;
 use cairn_types::namespace::ENCRYPTION_VERSION;
 

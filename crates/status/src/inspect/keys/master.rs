@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use cairn_admin_api::peer::Signer;
 use cairn_admin_api::status::{Finding, FindingKind, MasterKeyStatus, NodeRole, STATUS_TIMEOUT};
-use cairn_client::reports::ProcessList;
-use cairn_client::{Identities, IdentityCache};
+use cairn_cluster_client::reports::ProcessList;
+use cairn_cluster_client::{Identities, IdentityCache};
 use cairn_crypto::{KeyId, KeyRing};
 use cairn_keys::TokenTrouble;
 use cairn_master_key::{

@@ -1,8 +1,8 @@
 //! Leaders and backlogs of the Raft groups. Does no I/O.
 
 use cairn_admin_api::status::{Finding, FindingKind, GroupBacklog, GroupStatus};
-use cairn_client::MetaClient;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::MetaClient;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::data;
 

@@ -1,8 +1,8 @@
 //! Queries the metadata nodes for their replicas, and the root group for the chosen voters.
 
 use cairn_admin_api::status::STATUS_TIMEOUT;
-use cairn_client::topology::Layout;
-use cairn_client::{MetaClient, WorkRecords};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{MetaClient, WorkRecords};
 use cairn_types::cluster::ChosenVoters;
 use cairn_types::id::GroupId;
 use futures::future::{BoxFuture, join_all};

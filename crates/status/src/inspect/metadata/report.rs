@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use cairn_admin_api::status::{self, AlertsView, BackupView, MetaDiskStatus};
 use cairn_admin_api::units::name_order;
-use cairn_client::meta::{MetaBackup, MetaDisk, MetaScrubStatus, NodeError, ReplicaStatus};
+use cairn_cluster_client::meta::{MetaBackup, MetaDisk, MetaScrubStatus, NodeError, ReplicaStatus};
 use cairn_types::cluster::{MetaNode, ReplicaState};
 use cairn_types::id::{GroupId, NodeId};
 

@@ -1,7 +1,7 @@
 //! Estimates the objects that the disks of the metadata have room for. Does no I/O.
 
 use cairn_admin_api::status::MetaRows;
-use cairn_client::meta::MetaDisk;
+use cairn_cluster_client::meta::MetaDisk;
 
 /// Bytes of rows for an object on the storage disks, or for one so small that it always stays inline. Very long keys
 /// and many headers or tags take more.

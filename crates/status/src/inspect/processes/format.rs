@@ -1,7 +1,7 @@
 //! Metadata format of the cluster, and the processes that hold the next one back. Does no I/O.
 
 use cairn_admin_api::status::{Finding, FindingKind, FormatStatus};
-use cairn_client::reports::ProcessList;
+use cairn_cluster_client::reports::ProcessList;
 use cairn_types::namespace::APPLY_VERSION;
 
 /// Returns the state of the metadata format, of which `active` is in use.

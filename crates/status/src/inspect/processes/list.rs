@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cairn_admin_api::status::{Finding, FindingKind, NodeRole, NodeState, NodeStatus};
 use cairn_admin_api::units::name_order;
-use cairn_client::reports::{ListedProcess, ProcessList, ProcessReport, Role};
+use cairn_cluster_client::reports::{ListedProcess, ProcessList, ProcessReport, Role};
 use cairn_types::cluster::StorageNode;
 use cairn_types::id::NodeId;
 use cairn_types::namespace::APPLY_VERSION;

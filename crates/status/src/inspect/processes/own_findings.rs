@@ -3,7 +3,7 @@
 
 use cairn_admin_api::printable;
 use cairn_admin_api::status::{ClusterStatus, Finding, FindingKind, Subject};
-use cairn_client::reports::{OwnFindings, ProcessList, ReportedFinding, Role};
+use cairn_cluster_client::reports::{OwnFindings, ProcessList, ReportedFinding, Role};
 use cairn_types::word::Word;
 
 /// Kinds of these findings. A process has at most one finding of each kind.

@@ -3,7 +3,7 @@
 use cairn_admin_api::printable;
 use cairn_admin_api::status::{Finding, FindingKind, Subject};
 use cairn_admin_api::units::{Seconds, Time};
-use cairn_client::reports::{ProcessList, ProcessReport, ReportedCertificate, Role};
+use cairn_cluster_client::reports::{ProcessList, ProcessReport, ReportedCertificate, Role};
 use cairn_types::time::Timestamp;
 
 use super::own_findings::subject_of;
@@ -134,7 +134,7 @@ impl CheckedProcess<'_> {
 
 #[cfg(test)]
 mod tests {
-    use cairn_client::reports::ListedProcess;
+    use cairn_cluster_client::reports::ListedProcess;
     use cairn_types::id::NodeId;
 
     use super::*;

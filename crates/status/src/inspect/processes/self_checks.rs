@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cairn_admin_api::printable::quote;
 use cairn_admin_api::status::{Finding, FindingKind};
-use cairn_client::reports::{OwnFindings, ProcessReport, ReportedCertificate};
+use cairn_cluster_client::reports::{OwnFindings, ProcessReport, ReportedCertificate};
 use cairn_runtime::Mutex;
 use cairn_types::time::Timestamp;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use cairn_admin_api::status::{Finding, FindingKind};
-use cairn_client::reports::ProcessReport;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::reports::ProcessReport;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::storage_class::StorageClass;
 
 use super::list::names_of;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_admin_api::status::{ClusterStatus, DiskStatus};
 use cairn_census::Census;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{DiskId, PlacementGroupId};
 

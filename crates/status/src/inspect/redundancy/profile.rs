@@ -3,8 +3,8 @@
 use cairn_admin_api::status::ClusterStatus;
 use cairn_admin_api::units::counted;
 use cairn_census::profiles::{self, Improvement, Protection};
-use cairn_client::reports::ProcessReport;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::reports::ProcessReport;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::id::DiskId;
 
 /// Origin of the profile of a cluster's write pool.

@@ -13,8 +13,8 @@ use cairn_admin_api::status::{
     Survival,
 };
 use cairn_census::Census;
-use cairn_client::Blobs;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::Blobs;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::id::{BlobId, DiskId, PlacementGroupId};
 use futures::future::{BoxFuture, join_all};
 use tokio::time::timeout;

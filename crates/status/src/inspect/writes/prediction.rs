@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use cairn_admin_api::status::{Finding, FindingKind, Writes};
-use cairn_client::ShardClient;
-use cairn_client::topology::Layout;
+use cairn_cluster_client::ShardClient;
+use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, NodeId};
 use cairn_types::storage_class::StorageClass;

@@ -1,7 +1,7 @@
 //! Findings from the write probes of the gateways. Does no I/O.
 
 use cairn_admin_api::status::{Finding, FindingKind, Subject};
-use cairn_client::reports::{ProcessList, ProcessReport};
+use cairn_cluster_client::reports::{ProcessList, ProcessReport};
 
 /// Kinds of findings that already state why writes fail.
 const CAUSES: [FindingKind; 3] = [

@@ -2,8 +2,8 @@
 
 use std::task::{Context, Poll};
 
-use cairn_client::ShardErrorKind;
-use cairn_client::shards::{Rebuild, Rebuilt, RequestedCell};
+use cairn_cluster_client::ShardErrorKind;
+use cairn_cluster_client::shards::{Rebuild, Rebuilt, RequestedCell};
 use futures::future::join_all;
 use tonic::codegen::Service;
 use tonic::codegen::http::{Request, Uri};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cairn_census::reports::Counts;
 use cairn_census::{BlobSurvey, Census, Comparison, GroupScan, Pass, bucket_totals};
-use cairn_client::topology::Layout;
-use cairn_client::{Buckets, QueryError};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{Buckets, QueryError};
 use cairn_runtime::Mutex;
 use cairn_types::id::{BlobId, PlacementGroupId};
 use cairn_types::namespace::DIGEST_VERSION;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::{Buckets, MetaClient, Objects, TopologyCache, Uploads};
+use cairn_cluster_client::{Buckets, MetaClient, Objects, TopologyCache, Uploads};
 use cairn_dev_tests::lifecycle::{expire_after, rule};
 use cairn_dev_tests::metrics::Scrape;
 use cairn_engine::{Config, Dependencies, Engine};

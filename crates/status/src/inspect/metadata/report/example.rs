@@ -1,6 +1,6 @@
 //! Reports of metadata nodes, for the tests of this crate and of those that read such reports.
 
-use cairn_client::meta::{NodeError, ReplicaStatus};
+use cairn_cluster_client::meta::{NodeError, ReplicaStatus};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::word::Extensible;
