@@ -39,6 +39,8 @@ class Round:
     # Of the whole machine, which includes the client and the delay of the packets.
     busy_cores: float
     kernel_cores: float
+    # Of all packets, also those of the client.
+    network_mib: float
 
 
 def far_client(run: Run) -> None:
@@ -146,15 +148,22 @@ def compare(run: Run, title: str, contenders: Contenders, goal: float) -> None:
     else:
         ratio = round(medians[0] / medians[1], 2)
         cores = " and ".join(busy_cores(own) for own in rounds.values())
-        print(row, f"{ratio:>6.2f} × ", f"{run.verdict(str(goal), is_met=ratio >= goal):<20}", f"busy cores: {cores}")
+        sent = " and ".join(f"{statistics.median(each.network_mib for each in own):,.1f}" for own in rounds.values())
+        verdict = run.verdict(str(goal), is_met=ratio >= goal)
+        print(row, f"{ratio:>6.2f} × ", f"{verdict:<20}", f"busy cores: {cores}; MiB sent: {sent}")
 
 
 def one_round(rate: Callable[[], float]) -> Round:
-    before, start = processor_seconds(), time.monotonic()
+    sent_before, before, start = sent_bytes(), processor_seconds(), time.monotonic()
     measured = rate()
     after, seconds = processor_seconds(), time.monotonic() - start
     user, kernel = ((end - begin) / seconds for begin, end in zip(before, after, strict=True))
-    return Round(measured, user + kernel, kernel)
+    return Round(measured, user + kernel, kernel, (sent_bytes() - sent_before) / MIB)
+
+
+def sent_bytes() -> int:
+    """Returns the bytes that have crossed the loopback interface of this network namespace."""
+    return int(Path("/proc/self/net/dev").read_text().partition("lo:")[2].split()[0])
 
 
 def processor_seconds() -> tuple[float, float]:
