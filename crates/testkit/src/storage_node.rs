@@ -31,7 +31,7 @@ pub struct StorageSetup {
 pub struct MemoryNode {
     /// Handle of the disks, with which a test can close them.
     pub storage: Storage,
-    /// Ids of the disks.
+    /// In the order in which the node was given its disks.
     pub disks: Vec<DiskId>,
     channel: Channel,
     metrics: Metrics,

@@ -24,7 +24,6 @@ pub(crate) struct Histories {
     pub(super) all: Vec<HistoryPoints>,
 }
 
-/// Points of one history.
 pub(super) struct HistoryPoints {
     pub(super) archive: Archive,
     /// Numbers of the points, oldest first.

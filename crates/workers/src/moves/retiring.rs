@@ -51,7 +51,7 @@ struct Retirer {
 pub(crate) async fn run(term: &Term<'_>) {
     let mut retirer = Retirer::default();
     let mut job = Job::new(
-        "finish moves",
+        "retire placement groups",
         Interval::Beat(ROUND_INTERVAL),
         NoGroups,
         DiskNeed::None,
