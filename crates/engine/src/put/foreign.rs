@@ -47,7 +47,7 @@ pub trait ForeignVersion: Send + Sync {
     fn is_earlier_attempt(&self, upload: &UploadInfo) -> bool;
 
     /// Prepares to continue an earlier attempt, for example by opening its data key. After `false`, that upload is
-    /// aborted.
+    /// aborted, and `self` must be unchanged: the parts then belong to [`new_upload`](Self::new_upload) and its key.
     fn resume(
         &mut self,
         earlier: &EarlierUpload,

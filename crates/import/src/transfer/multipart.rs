@@ -7,7 +7,7 @@ use cairn_cluster_client::uploads::Completion;
 use cairn_engine::{EarlierUpload, FilledUpload, ForeignVersion, StageOptions, StagedBody, Target};
 use cairn_s3_client::{PARTS_MAX, PartLayout, PartRange, Version};
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
-use cairn_types::encryption::EncryptionMode;
+use cairn_types::encryption::{Encryption, EncryptionMode};
 use cairn_types::etag::ETag;
 use cairn_types::import::{ImportMutation, Proof};
 use cairn_types::namespace::data::{ListedPart, UploadInfo, WriteCondition};
@@ -139,28 +139,20 @@ impl ForeignVersion for Transfer<'_> {
     }
 
     async fn resume(&mut self, earlier: &EarlierUpload) -> Result<bool, ImportError> {
+        if !self.may_keep_parts(earlier).await? {
+            return Ok(false);
+        }
         self.options.encryption = None;
         if let Some(sealed) = earlier.info.headers.encryption.as_deref() {
             let data_key = self.link.importer.keys.open(sealed, None).await;
             let data_key = data_key.map_err(|error| ImportError::unavailable(&error))?;
             self.options.encryption = Some((data_key, sealed.clone()));
         }
-        let is_verified_later =
-            self.attributes.checksum.is_some() || self.etag_check != ETagCheck::Unreliable;
-        if is_verified_later || self.has_masked_etags() {
-            return Ok(true);
-        }
-        for (part, md5) in unplaced_parts(&self.parts, &earlier.parts) {
-            match self.confirm(part, md5).await {
-                Err(error) if Self::is_final(&error) => return Ok(false),
-                confirmed => confirmed?,
-            }
-        }
         Ok(true)
     }
 
     fn reuse(&self, _: &PartRange, _: &ETag) -> bool {
-        !self.has_masked_etags()
+        !masks_etags(self.options.encryption.as_ref().map(|(_, sealed)| sealed))
     }
 
     /// Reads the part twice if nothing else will verify it.
@@ -234,10 +226,20 @@ impl ForeignVersion for Transfer<'_> {
 }
 
 impl Transfer<'_> {
-    /// Whether the copy has SSE-KMS, under which the ETags of stored parts are of no use for the verification.
-    fn has_masked_etags(&self) -> bool {
-        let encryption = self.options.encryption.as_ref();
-        encryption.is_some_and(|(_, sealed)| matches!(sealed.mode, EncryptionMode::Kms(_)))
+    /// Whether no stored part of an earlier attempt can pass for one at another offset without being noticed.
+    async fn may_keep_parts(&self, earlier: &EarlierUpload) -> Result<bool, ImportError> {
+        let is_verified_later =
+            self.attributes.checksum.is_some() || self.etag_check != ETagCheck::Unreliable;
+        if is_verified_later || masks_etags(earlier.info.headers.encryption.as_deref()) {
+            return Ok(true);
+        }
+        for (part, md5) in unplaced_parts(&self.parts, &earlier.parts) {
+            match self.confirm(part, md5).await {
+                Err(error) if Self::is_final(&error) => return Ok(false),
+                confirmed => confirmed?,
+            }
+        }
+        Ok(true)
     }
 
     /// Reads a part from the source again, and checks that it has this MD5.
@@ -353,6 +355,11 @@ fn usual_layout(version: &Version) -> Option<PartLayout> {
         (number, part_len.min(len - start))
     });
     layout_of(version, parts).filter(|_| count <= PARTS_MAX)
+}
+
+/// Whether an upload has SSE-KMS, under which the ETags of stored parts are of no use for the verification.
+fn masks_etags(encryption: Option<&Encryption>) -> bool {
+    encryption.is_some_and(|sealed| matches!(sealed.mode, EncryptionMode::Kms(_)))
 }
 
 /// Returns the parts that are stored with the right length but at an unknown offset, with their stored MD5s.
