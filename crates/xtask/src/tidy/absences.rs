@@ -325,6 +325,10 @@ mod tests {
             ],
         ),
         (
+            "crates/workers/src/a.rs",
+            &["polling::beat(INTERVAL)", "polling::pause(INTERVAL)"],
+        ),
+        (
             "crates/catalog/src/b.rs",
             &["x: Instant", "use rand::Rng;", "use fastrand;"],
         ),
