@@ -51,7 +51,7 @@ struct Retirer {
 pub(crate) async fn run(term: &Term<'_>) {
     let mut retirer = Retirer::default();
     let mut job = Job::new(
-        "retire placement groups",
+        "finish moves",
         Interval::Beat(ROUND_INTERVAL),
         NoGroups,
         DiskNeed::None,
