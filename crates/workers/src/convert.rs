@@ -73,9 +73,9 @@ pub struct Converter {
 /// Reason why a round ended without a result.
 #[derive(Debug, thiserror::Error)]
 enum RoundError {
-    #[error("read the metadata")]
+    #[error("read the metadata: {0}")]
     Query(#[from] QueryError),
-    #[error("store the progress")]
+    #[error("store the progress: {0}")]
     Store(#[from] MutateError),
 }
 

@@ -9,7 +9,7 @@ use cairn_admin_api::units::{Micros, Time, counted};
 /// Maximum number of processes whose errors are shown for one job.
 const ERRORS_MAX: usize = 3;
 
-/// Writes the jobs, which must be in the order of their names.
+/// Writes the jobs, the failing ones first. They must be in the order of their names.
 pub(super) fn write(
     f: &mut fmt::Formatter<'_>,
     jobs: &[Reported<JobStatus>],
@@ -23,7 +23,11 @@ pub(super) fn write(
         .map(|job| job.entry.name.len())
         .max()
         .unwrap_or(0);
-    for instances in jobs.chunk_by(|left, right| left.entry.name == right.entry.name) {
+    let mut by_name: Vec<_> = jobs
+        .chunk_by(|left, right| left.entry.name == right.entry.name)
+        .collect();
+    by_name.sort_by_key(|instances| !instances.iter().any(|job| job.entry.is_failing));
+    for instances in by_name {
         let Some((first, others)) = instances.split_first() else {
             continue;
         };
@@ -118,5 +122,11 @@ mod tests {
             "{text}"
         );
         assert!(!text.contains("storage-1"), "{text}");
+
+        let mut healthy = job("storage-1", false);
+        healthy.entry.name = "check disks".to_owned();
+        activity.jobs.insert(0, healthy);
+        let text = activity.text();
+        assert!(text.contains("jobs:\n  scrub disks "), "{text}");
     }
 }
