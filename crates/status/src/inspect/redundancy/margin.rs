@@ -34,6 +34,15 @@ impl Margin {
         }
     }
 
+    /// Replaces `UNLIMITED` by no spare loss. A store in which no group has or takes data must not look redundant.
+    pub(super) fn or_none_spare(self) -> Self {
+        if self == Self::UNLIMITED {
+            Self::Spare(Losses::default())
+        } else {
+            self
+        }
+    }
+
     /// Returns the margin of this data and the other data together.
     pub(super) fn weakest(self, other: Self) -> Self {
         match (self, other) {
@@ -75,6 +84,18 @@ mod tests {
         for (shards, spare, domains) in [([1, 2, 3], 2, 0), ([2, 2, 2], 2, 1), ([1, 1, 2], 3, 2)] {
             assert_eq!(domains_within(shards.into_iter(), spare), domains);
         }
+    }
+
+    #[test]
+    fn store_without_a_usable_group_survives_no_loss() {
+        let of_metadata = Margin::Spare(Losses {
+            disks: 1,
+            nodes: 1,
+            ..Losses::default()
+        });
+        let margin = of_metadata.weakest(Margin::UNLIMITED.or_none_spare());
+        assert_eq!(margin, Margin::Spare(Losses::default()));
+        assert_eq!(of_metadata.or_none_spare(), of_metadata);
     }
 
     #[test]

@@ -38,6 +38,7 @@ pub(crate) async fn count(
     let groups = memo.get(layout, inputs, |inputs| GroupMargins::new(layout, inputs));
     let of_data =
         with_doubtful_groups(groups.written, groups.doubtful.clone(), layout, blobs).await;
+    let of_data = of_data.or_none_spare();
     let margin = metadata_margin(status).weakest(of_data);
 
     let losses = margin.losses();
@@ -47,10 +48,8 @@ pub(crate) async fn count(
         .map(|node| &node.location.zone)
         .collect();
     let storage_disks = of_data.losses().disks;
-    let has_spare_storage = status.server.is_none()
-        && margin != Margin::Exceeded
-        && of_data != Margin::UNLIMITED
-        && storage_disks > losses.disks;
+    let has_spare_storage =
+        status.server.is_none() && margin != Margin::Exceeded && storage_disks > losses.disks;
     let is_limited_by_sharing = losses.physical_disks < losses.disks
         || (has_spare_storage && of_data.losses().physical_disks == losses.physical_disks);
     Some(Survival {
