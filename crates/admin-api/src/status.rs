@@ -23,7 +23,7 @@ use std::time::Duration;
 use cairn_census::RepairReport;
 use cairn_census::conversion::Conversion;
 use cairn_census::reports::Counts;
-use cairn_types::id::{ClusterId, DiskId};
+use cairn_types::id::{ClusterId, DiskId, GroupId};
 use serde::{Deserialize, Serialize};
 
 use super::json;
@@ -201,6 +201,12 @@ impl ClusterStatus {
     /// Returns whether a warning names a check that is still to be made. Such a status is not called healthy.
     pub fn is_incomplete(&self) -> bool {
         self.has_finding(&[FindingKind::CheckPending, FindingKind::CensusMissing])
+    }
+
+    /// Returns whether the root group has no reachable leader, which alone knows the state of the backups.
+    pub fn lacks_root_leader(&self) -> bool {
+        let mut groups = self.groups.iter();
+        groups.any(|group| group.group == GroupId::ROOT && group.leader.is_none())
     }
 
     /// Returns the current sleep of a single server's disks.

@@ -222,7 +222,11 @@ fn write_summary(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Res
         let age = backup
             .age_ms
             .map(|ms| format!("{} old", Seconds(ms / 1000)));
-        let age = age.as_deref().unwrap_or("not restorable yet");
+        let age = match &age {
+            Some(age) => age,
+            None if status.lacks_root_leader() => safety::UNKNOWN_WITHOUT_LEADER,
+            None => "not restorable yet",
+        };
         writeln!(f, "backup of the metadata: on {}, {age}", backup.location)?;
     }
     if let Some(line) = super::alerts::status_line(status) {

@@ -9,6 +9,9 @@ use super::tables::disk_state;
 use crate::operator::backup::time_left;
 use crate::text::Table;
 
+/// State of a backup about which no leader reports.
+pub(super) const UNKNOWN_WITHOUT_LEADER: &str = "unknown while the metadata has no leader";
+
 /// Returns the lines on the losses that all objects survive, on the space for more, and on the metadata's zones.
 pub fn safety_lines(status: &ClusterStatus) -> Vec<String> {
     let lines = status.survives.iter().flat_map(survival_lines);
@@ -93,6 +96,7 @@ pub(super) fn backup_line(status: &ClusterStatus) -> Option<String> {
     let state = match backup.restorable_ms {
         None if backup.is_quiet => "none while the store is quiet".to_owned(),
         None if backup.defect.is_some() => "not restorable".to_owned(),
+        None if status.lacks_root_leader() => UNKNOWN_WITHOUT_LEADER.to_owned(),
         None => "none yet".to_owned(),
         Some(time) => {
             let verified = backup

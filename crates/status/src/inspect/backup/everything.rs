@@ -12,8 +12,10 @@ const BACKUP_COMMAND: &str = "cairn admin backup now --wait";
 
 /// Returns the findings of the status: those of the backup itself, and whether one disk holds all copies.
 pub(crate) fn check(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
-    let backup = status.full_backup.iter();
-    let mut findings: Vec<_> = backup.flat_map(|one| check_state(one, now_ms)).collect();
+    // Without a node that writes the backup, only its location is known.
+    let is_known = |backup: &&FullBackup| backup.node.is_some() || !status.lacks_root_leader();
+    let backup = status.full_backup.as_ref().filter(is_known);
+    let mut findings = backup.map_or_else(Vec::new, |backup| check_state(backup, now_ms));
     let Some(server) = &status.server else {
         return findings;
     };
@@ -151,9 +153,23 @@ fn check_exposure(server: &ServerStatus, spare_disks: usize) -> Option<Finding> 
 
 #[cfg(test)]
 mod tests {
-    use cairn_admin_api::status::DirectoryStatus;
+    use cairn_admin_api::status::{DirectoryStatus, example};
 
     use super::*;
+
+    #[test]
+    fn backup_is_not_called_missing_while_no_leader_reports_it() {
+        for (leader, is_missing) in [(Some("meta-1"), true), (None, false)] {
+            let mut status = example();
+            status.server = None;
+            status.full_backup = Some(FullBackup::default());
+            status.groups[0].group = cairn_types::id::GroupId::ROOT;
+            status.groups[0].leader = leader.map(str::to_owned);
+            status.findings = check(&status, 0);
+            let found = status.has_finding(&[FindingKind::BackupMissing]);
+            assert_eq!(found, is_missing, "{leader:?}");
+        }
+    }
 
     #[test]
     fn point_that_lacks_blobs_is_one_finding_with_and_without_the_error_of_its_run() {
