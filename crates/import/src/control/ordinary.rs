@@ -55,8 +55,9 @@ const UNSIGNED_UPLOADS: &str = "Clients may upload without a signature, and thei
                                 keys or presigned URLs, and withdraw the public right to write.";
 
 const TRANSLATED_GRANTS: &str = "The policy has public grants from MinIO, so `mc anonymous set private` would report success \
-                                 while the bucket stays public. First repeat the bucket's `mc anonymous set`, or \
-                                 replace the policy in the console.";
+                                 while the bucket stays public. To prevent that, run `mc anonymous set` on this server \
+                                 with the bucket's present permission, such as `download`, while it behaves like its \
+                                 source. Or replace the policy in the console with one of your own.";
 
 /// Request to make imported buckets ordinary ones. It can be repeated.
 #[derive(Debug, Serialize, Deserialize)]

@@ -23,7 +23,7 @@ pub(crate) struct OrdinaryArguments {
     /// Change a bucket despite its obstacles.
     #[arg(long)]
     force: bool,
-    /// Give the buckets the behaviour of their source back.
+    /// Give the buckets the behaviour of their source back. Takes no other option.
     #[arg(long, conflicts_with_all = ["dry_run", "force"])]
     undo: bool,
 }
@@ -75,7 +75,7 @@ fn write_bucket(
         (true, true) => writeln!(f, "{name} is now an ordinary bucket. For its clients:")?,
         (false, false) => writeln!(
             f,
-            "{name} still behaves like its source. For the clients of an ordinary bucket:"
+            "{name} was not changed. As an ordinary bucket, this would hold for its clients:"
         )?,
     }
     for change in &bucket.changes {
