@@ -94,10 +94,8 @@ impl Planner {
                     continue;
                 }
                 let may_be_outdated = job.groups().take(GroupId::ROOT);
-                match run
-                    .perform(self.run_round(&mut history, may_be_outdated))
-                    .await
-                {
+                let result = self.run_round(&mut history, may_be_outdated).await;
+                match result.inspect_err(|error| run.fail(cairn_runtime::error_chain(error))) {
                     Ok(RoundResult::Finished) => {
                         history.failed_rounds = 0;
                         continue;
