@@ -103,6 +103,10 @@ class FromLatestRelease(unittest.TestCase):
         old_format = self.release.metadata_format
         if self.cluster.status(seen_by)["format"]["supported"] == old_format:
             return
+        if old.role == "meta":
+            # An old leader does not know that there is a next format.
+            result = self.cluster.admin(seen_by, "transfer-leader", "0", old.name)
+            self.assertEqual(result.returncode, 0, result.stderr)
         deadline = time.monotonic() + ACTIVATION_SECONDS
         while time.monotonic() < deadline:
             state = self.cluster.status(seen_by)["format"]
