@@ -203,7 +203,7 @@ impl ClusterStatus {
         self.has_finding(&[FindingKind::CheckPending, FindingKind::CensusMissing])
     }
 
-    /// Returns whether the root group has no reachable leader, which alone knows the state of the backups.
+    /// Returns whether the root group has no reachable leader, which alone reports the state of the backups.
     pub fn lacks_root_leader(&self) -> bool {
         let mut groups = self.groups.iter();
         groups.any(|group| group.group == GroupId::ROOT && group.leader.is_none())

@@ -104,7 +104,7 @@ class FromLatestRelease(unittest.TestCase):
         if self.cluster.status(seen_by)["format"]["supported"] == old_format:
             return
         if old.role == "meta":
-            # An old leader does not know that there is a next format.
+            # An old leader supports no next format, and so reports no reason to wait.
             result = self.cluster.admin(seen_by, "transfer-leader", "0", old.name)
             self.assertEqual(result.returncode, 0, result.stderr)
         deadline = time.monotonic() + ACTIVATION_SECONDS

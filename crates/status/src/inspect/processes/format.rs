@@ -7,7 +7,7 @@ use cairn_types::namespace::APPLY_VERSION;
 /// Returns the state of the metadata format, of which `active` is in use.
 pub(crate) fn status(active: u32, list: Option<&ProcessList>) -> FormatStatus {
     let waiting_for = match list {
-        // A leader of an older release knows no next format, and so has no reason to give.
+        // A leader of an older release supports no next format, and so has no reason to give.
         Some(list) if list.is_from_leader && list.waiting_for.is_empty() => {
             older_metadata_nodes(active, list)
         }
