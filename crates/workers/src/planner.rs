@@ -95,7 +95,7 @@ impl Planner {
                 }
                 let may_be_outdated = job.groups().take(GroupId::ROOT);
                 let result = self.run_round(&mut history, may_be_outdated).await;
-                match result.inspect_err(|error| run.fail(cairn_runtime::error_chain(error))) {
+                match result.inspect_err(|error| run.fail(error)) {
                     Ok(RoundResult::Finished) => {
                         history.failed_rounds = 0;
                         continue;
@@ -130,9 +130,12 @@ impl Planner {
         history.record(&layout, &present);
         let default_disks = of_class(&layout, &present, "");
         let pool = layout.pool(layout.topology().write_pool);
+        // Groups on the nodes that happen to register first would protect the first objects less than all others.
+        if !history.is_stable() && (pool.is_none() || self.profile.is_none()) {
+            return Ok(RoundResult::Unfinished);
+        }
         let wanted = match self.profile {
             Some(profile) => profiles::configured(&layout, &default_disks, profile),
-            None if !history.is_stable() => return Ok(RoundResult::Unfinished),
             None => profiles::automatic(&layout, &default_disks, history.known_nodes.unwrap_or(0)),
         };
         if pool.is_some_and(|pool| pool.profile == wanted && pool.cell_len == self.cell_len) {

@@ -102,6 +102,11 @@ fn writes_without_one_of_three_machines_use_all_live_disks_and_return_to_the_wri
     let cluster = start_cluster("fallback", &arguments);
     let clients = cluster.clients();
     let bucket = create_buckets(&runtime, &cluster, "fallback", 1).remove(0);
+    let groups = || cluster.admin_stdout(&["placement-groups"]);
+    let uses_all_nodes =
+        |group: &str| (1..=3).all(|node| group.contains(&format!("storage-{node}:")));
+    let is_spread = wait::until(TIMEOUT, || groups().lines().skip(1).all(uses_all_nodes));
+    assert!(is_spread, "{}", groups());
     cluster.kill(&["storage-1"]);
     cluster.wait_for_status("a node is down", |status| status.nodes_in("down") == 1);
     let body = |number: u64| Pattern::of(&number.to_string(), 0, 20 * KIB);
@@ -130,7 +135,6 @@ fn writes_without_one_of_three_machines_use_all_live_disks_and_return_to_the_wri
     assert_eq!(due_blobs(&cluster, &bucket), SPREAD_OBJECTS);
 
     cluster.control("start", &["storage-1"]);
-    let groups = || cluster.admin_stdout(&["placement-groups"]);
     let has_returned = wait::until(TIMEOUT, || !groups().contains("fallback"));
     assert!(has_returned, "{}", groups());
     assert_eq!(due_blobs(&cluster, &bucket), 0);
