@@ -31,7 +31,7 @@ use cairn_types::namespace::BLOB_LEASE_VERSION;
 
 use crate::histories::SharedPlaces;
 use crate::partial::PartialRestores;
-use crate::verification::Verification;
+use crate::verification::{Share, Verification};
 use agenda::Agenda;
 pub use local::{LocalMetadata, LocalNode};
 pub(crate) use lookout::{Depth, Lookout};
@@ -202,20 +202,30 @@ impl Schedule {
                 next_read = Duration::ZERO;
             } else if state.restorable_ms.is_some() && self.site.clock.monotonic() >= next_read {
                 let gives_way = || self.has_work(&self.site.state(), not_before);
-                let pause = if Box::pin(self.verification().read_share(gives_way)).await {
+                let share = Box::pin(self.verification().read_share(gives_way)).await;
+                let pause = if share == Share::Failed {
+                    read_backoff.next_delay()
+                } else {
                     read_backoff.reset();
                     polling::scaled(READ_BACK_INTERVAL)
-                } else {
-                    read_backoff.next_delay()
                 };
                 next_read = self.site.clock.monotonic() + pause;
+                if share == Share::NotDue {
+                    // The failure of a backup stays until the next backup.
+                    if state.error.is_some() {
+                        run.skip();
+                    } else {
+                        run.stand_by();
+                    }
+                    continue;
+                }
             } else {
                 run.skip();
                 continue;
             }
             let state = self.site.state();
             if let Some(error) = state.error.or(state.verify_error) {
-                run.fail(error);
+                run.fail_because(&error);
             }
         }
     }

@@ -28,11 +28,20 @@ pub(crate) struct Verification<'a> {
     pub(crate) period: Duration,
 }
 
+/// Outcome of reading a share of the newest point.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Share {
+    NotDue,
+    Read,
+    /// The place has failed.
+    Failed,
+}
+
 impl Verification<'_> {
-    /// Reads the volumes that are due, until `gives_way`. Returns `false` if the place has failed.
-    pub(crate) async fn read_share(&self, gives_way: impl Fn() -> bool) -> bool {
+    /// Reads the volumes that are due, until `gives_way`.
+    pub(crate) async fn read_share(&self, gives_way: impl Fn() -> bool) -> Share {
         let Some(newest) = self.lookout.newest().await else {
-            return true;
+            return Share::NotDue;
         };
         let period_ms = millis(self.period);
         let due = newest
@@ -40,15 +49,21 @@ impl Verification<'_> {
             .due(&newest.point, period_ms, self.site.now_ms());
         if due.is_empty() {
             self.site.update(|backup| backup.verify_error = None);
-            return true;
+            return Share::NotDue;
         }
-        let reading = self.read_back(&newest.archive, &newest.point, &due, gives_way);
-        let error = match reading.await {
+        let read = self
+            .read_back(&newest.archive, &newest.point, &due, gives_way)
+            .await;
+        let error = match read {
             // The look below reports damage.
             Ok(()) | Err(Error::Damaged(_)) => None,
             Err(error) => Some(cairn_runtime::error_chain(&error)),
         };
-        let has_succeeded = error.is_none();
+        let share = if error.is_none() {
+            Share::Read
+        } else {
+            Share::Failed
+        };
         if let Some(error) = &error {
             tracing::warn!(error, "failed to read the backup back; retrying");
             self.site.count_failure();
@@ -58,7 +73,7 @@ impl Verification<'_> {
             backup.verify_error = error;
             Progress::clear(backup);
         });
-        has_succeeded
+        share
     }
 
     /// Reads every file of a point that was not read after `requested_ms`, as by a former leader, and restores its

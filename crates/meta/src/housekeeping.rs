@@ -91,14 +91,15 @@ async fn do_chores(node: Arc<Node>) {
         let mut run = job.due().await;
         let budget = node.space().feed_budget();
         if let Err(error) = limit_feeds(&node, budget, &mut totals).await {
-            run.fail(error_chain(&error));
+            run.fail(&error);
             tracing::warn!(error = error_chain(&error), "failed to measure the feeds");
         }
         for group in node.groups() {
             if let Some(mut incoming) = group.incoming_snapshot() {
                 incoming.expire(node.clock().monotonic());
             }
-            if let Err(error) = run.perform(expire_records(&node, &group)).await {
+            if let Err(error) = expire_records(&node, &group).await {
+                run.fail_because(&error);
                 tracing::warn!(group = group.id().get(), error, "failed to expire records");
             }
         }

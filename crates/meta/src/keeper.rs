@@ -57,7 +57,9 @@ pub(crate) async fn run(node: Arc<Node>, source: MemberSource) {
     );
     loop {
         job.wait_next(Interval::Beat(keeper.interval()));
-        if let Err(reason) = job.run(keeper.reconcile()).await {
+        let mut run = job.due().await;
+        if let Err(reason) = keeper.reconcile().await {
+            run.fail_because(&reason);
             tracing::warn!(reason, "failed to reconcile group membership");
         }
     }

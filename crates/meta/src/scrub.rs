@@ -76,28 +76,29 @@ pub(crate) fn start(node: &Arc<Node>, period: Duration, tasks: &Tasks, metrics: 
         )
         .with_retry_delay(RETRY_INTERVAL);
         loop {
-            let step = async {
-                scrubber
-                    .advance()
-                    .await
-                    .map_err(|error| error_chain(&error))
-            };
-            if let Err(error) = job.run(step).await {
-                tracing::warn!(%error, "failed to scrub the metadata; retrying");
+            let mut run = job.due().await;
+            match run.perform(scrubber.advance()).await {
+                Ok(true) => {}
+                Ok(false) => run.stand_by(),
+                Err(error) => {
+                    let error = error_chain(&error);
+                    tracing::warn!(%error, "failed to scrub the metadata; retrying");
+                }
             }
         }
     });
 }
 
 impl Scrubber {
-    /// Begins a pass if one is due, and continues the current one until it ends or the controls change.
-    async fn advance(&mut self) -> io::Result<()> {
+    /// Begins a pass if one is due, and continues the current one until it ends or the controls change. Returns
+    /// whether there was work.
+    async fn advance(&mut self) -> io::Result<bool> {
         let Some(database) = self
             .node
             .root()
             .map(|root| Arc::clone(root.tables().database()))
         else {
-            return Ok(());
+            return Ok(false);
         };
         let controls = self.controls();
         let period = controls
@@ -106,7 +107,7 @@ impl Scrubber {
         let request_ms = controls.scrub_requested.map_or(0, Timestamp::as_millis);
         let is_new = request_ms > self.position.request_ms || self.is_due(period);
         if !is_new && self.position.files.is_empty() {
-            return Ok(());
+            return Ok(false);
         }
         let mut files = self.live_files(&database).await?;
         if is_new {
@@ -134,7 +135,7 @@ impl Scrubber {
             if !self.position.files.is_empty() {
                 self.store().await;
                 if self.controls() != controls {
-                    return Ok(());
+                    return Ok(true);
                 }
             }
         }
@@ -142,7 +143,7 @@ impl Scrubber {
         self.position.finished_ms = self.node.clock().now().as_millis();
         self.position.served_request_ms = self.position.request_ms;
         self.store().await;
-        Ok(())
+        Ok(true)
     }
 
     fn is_due(&self, period: Duration) -> bool {

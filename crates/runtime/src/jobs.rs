@@ -19,14 +19,14 @@ mod registry;
 #[cfg(test)]
 mod tests;
 
-use std::fmt::Display;
+use std::error::Error;
 use std::future::{pending, ready};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
-use crate::{Backoff, disk_sleep, millis, polling, timer_now};
+use crate::{Backoff, disk_sleep, error_chain, millis, polling, timer_now};
 
 pub(crate) use registry::Registry;
 use registry::{Entry, Outcome};
@@ -192,7 +192,7 @@ impl<G: WatchedGroups> Job<G> {
     ///
     /// # Errors
     /// The error of `work`, which is also recorded.
-    pub fn run<T, E: Display>(
+    pub fn run<T, E: Error>(
         &mut self,
         work: impl Future<Output = Result<T, E>>,
     ) -> impl Future<Output = Result<T, E>> {
@@ -262,7 +262,7 @@ impl Run {
     ///
     /// # Errors
     /// The error of `work`, which is also recorded.
-    pub fn perform<T, E: Display>(
+    pub fn perform<T, E: Error>(
         &mut self,
         work: impl Future<Output = Result<T, E>>,
     ) -> impl Future<Output = Result<T, E>> {
@@ -279,9 +279,14 @@ impl Run {
         }
     }
 
-    /// Records an error. The last one of a run is kept.
-    pub fn fail(&mut self, error: impl Display) {
-        self.outcome = Outcome::Failed(format!("{error:#}"));
+    /// Records an error with all its causes. The last one of a run is kept.
+    pub fn fail(&mut self, error: &dyn Error) {
+        self.fail_because(&error_chain(error));
+    }
+
+    /// Like [`fail`](Self::fail), for a failure that is only a text.
+    pub fn fail_because(&mut self, reason: &str) {
+        self.outcome = Outcome::Failed(reason.to_owned());
     }
 
     /// Ends a run that has only found that its work is not due. It is not counted, and a failing job stays failing.
@@ -289,7 +294,7 @@ impl Run {
         self.outcome = Outcome::Skipped;
     }
 
-    /// Ends a run because this process has no such work at present, for example as a follower. It is not counted,
+    /// Ends a run because this process has no such work at present, for example as a follower or between two scrubs. It is not counted,
     /// and the job is no longer failing.
     pub fn stand_by(mut self) {
         self.outcome = Outcome::StoodBy;

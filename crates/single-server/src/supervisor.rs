@@ -80,9 +80,12 @@ impl Supervisor {
             DiskNeed::None,
         );
         loop {
-            if let Err(error) = job.run(self.run_round(secrets)).await {
+            let mut run = job.due().await;
+            if let Err(error) = self.run_round(secrets).await {
+                run.fail(error.as_ref());
                 return error;
             }
+            drop(run);
             if let Some(longest) = disk_sleep
                 && idle.has_expired()
                 && self.may_sleep(monitor)

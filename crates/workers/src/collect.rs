@@ -34,13 +34,13 @@ const PAGE: usize = 500;
 #[derive(Debug, thiserror::Error)]
 pub enum CollectError {
     /// Listing the blobs on the disk failed.
-    #[error("list the blobs of a disk: {0}")]
+    #[error("list the blobs of a disk")]
     List(#[from] ShardError),
     /// Querying the metadata group for unreferenced blobs failed.
-    #[error("query unreferenced blobs: {0}")]
+    #[error("query unreferenced blobs")]
     Query(#[from] QueryError),
     /// The group did not confirm that it condemned the blobs.
-    #[error("condemn blobs: {0}")]
+    #[error("condemn blobs")]
     Condemn(#[from] MutateError),
     /// The collector was switched off during the round, or this process is no longer responsible.
     #[error("the collector is off")]

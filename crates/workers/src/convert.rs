@@ -73,9 +73,9 @@ pub struct Converter {
 /// Reason why a round ended without a result.
 #[derive(Debug, thiserror::Error)]
 enum RoundError {
-    #[error("read the metadata: {0}")]
+    #[error("read the metadata")]
     Query(#[from] QueryError),
-    #[error("store the progress: {0}")]
+    #[error("store the progress")]
     Store(#[from] MutateError),
 }
 

@@ -25,10 +25,10 @@ const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, thiserror::Error)]
 pub enum ReclaimError {
     /// Querying the metadata for freed blobs or for leases failed.
-    #[error("list freed blobs: {0}")]
+    #[error("list freed blobs")]
     List(#[from] QueryError),
     /// The shards were removed, but the metadata group did not confirm that it deleted the blobs' rows.
-    #[error("forget removed blobs: {0}")]
+    #[error("forget removed blobs")]
     Forget(#[from] cairn_cluster_client::MutateError),
 }
 

@@ -204,7 +204,7 @@ impl Lookout {
             self.tickets
                 .send_modify(|tickets| tickets.served = requested);
             if let Verdict::Unreachable(error) = &self.memory.lock().await.verdict {
-                run.fail(error);
+                run.fail_because(error);
             }
         }
     }

@@ -158,7 +158,7 @@ impl WriteProbe {
                     Err(_) | Ok(_) => WriteHealth::Unsuspected,
                 });
                 if let Err(error) = &result {
-                    run.fail(error_chain(error));
+                    run.fail(error);
                 }
                 has_passed = matches!(result, Ok(Outcome::Passed));
             }

@@ -105,7 +105,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         if is_leader == shipper.node.term_as_root_leader().is_some() {
             let error = shipper.backup.report("log", &result, had_failed);
             if let Err(error) = &result {
-                run.fail(cairn_runtime::error_chain(error));
+                run.fail(error);
             }
             shipper.backup.update(|now| now.status.log_error = error);
         }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_rpc::bytes::from_u128;
-use cairn_runtime::error_chain;
 use cairn_runtime::jobs::{DiskNeed, Job, NoGroups};
 use cairn_types::id::{GroupId, NodeId};
 use futures::future::join_all;
@@ -108,7 +107,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         is_retry_costly = result.is_err() && !backup.progress().status.activity.is_empty();
         finish_round(&backup, &status, &result);
         if let Err(error) = &result {
-            run.fail(error_chain(error));
+            run.fail(error);
             due = clock.monotonic() + backoff.next_delay();
         } else {
             due = clock.monotonic() + LOOK_UP_INTERVAL.min(config.snapshot_interval / 4);

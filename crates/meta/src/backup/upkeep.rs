@@ -87,7 +87,7 @@ pub(super) async fn run(backup: Arc<Backup>) {
         if let Err(error) = result {
             // The lookup of the snapshot meets the same obstacle, and reports it.
             tracing::debug!(%error, "failed to check the backup on the disks");
-            run.fail(cairn_runtime::error_chain(&error));
+            run.fail(&error);
         }
     }
 }

@@ -74,7 +74,7 @@ async fn measure_forever(node: Arc<Node>, metrics: Metrics) {
             Ok(())
         };
         if let Err(error) = on_database(&node, measure).await {
-            run.fail(error_chain(&error));
+            run.fail(&error);
             tracing::warn!(
                 error = error_chain(&error),
                 "failed to measure the metadata"
@@ -168,7 +168,7 @@ async fn reclaim_forever(node: Arc<Node>) {
             sweeper.lock().step(database)
         };
         if let Err(error) = on_database(&node, work).await {
-            run.fail(error_chain(&error));
+            run.fail(&error);
             tracing::warn!(
                 error = error_chain(&error),
                 "failed to free space on the metadata disk"

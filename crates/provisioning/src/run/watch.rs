@@ -92,11 +92,11 @@ impl WatchedFile {
                 run.skip();
                 continue;
             }
-            let error = run
-                .perform(self.apply())
+            let applied = self
+                .apply()
                 .await
-                .err()
-                .map(|error| format!("{error:#}"));
+                .inspect_err(|error| run.fail(error.as_ref()));
+            let error = applied.err().map(|error| format!("{error:#}"));
             self.failed.set(i64::from(error.is_some()));
             let is_repeated =
                 last.is_some_and(|last| last.content == content && last.error == error);

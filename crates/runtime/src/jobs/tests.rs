@@ -33,8 +33,22 @@ fn job_with_pause(name: &'static str) -> Job {
 /// Performs a run with this result, and returns the seconds for which the runner has waited.
 async fn wait_of<G: WatchedGroups>(job: &mut Job<G>, result: Result<(), &str>) -> u64 {
     let start = timer_now();
-    assert_eq!(job.run(ready(result)).await, result);
+    let work = ready(result.map_err(std::io::Error::other));
+    assert_eq!(job.run(work).await.is_ok(), result.is_ok());
     (timer_now() - start).as_secs()
+}
+
+#[tokio::test(start_paused = true)]
+async fn failure_is_recorded_with_its_causes() {
+    #[derive(Debug, thiserror::Error)]
+    #[error("list freed blobs")]
+    struct Outer(#[source] std::io::Error);
+
+    let mut job = job_with_pause("test");
+    let mut run = job.due().await;
+    let work = ready(Err::<(), _>(Outer(std::io::Error::other("no leader"))));
+    run.perform(work).await.unwrap_err();
+    assert!(matches!(&run.outcome, Outcome::Failed(text) if text == "list freed blobs: no leader"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -251,7 +251,8 @@ impl Rediscovery {
                 continue;
             }
             rounds += 1;
-            match run.perform(self.members.identify(&self.dialer, None)).await {
+            let identified = self.members.identify(&self.dialer, None).await;
+            match identified.inspect_err(|error| run.fail(error.as_ref())) {
                 Ok(mut responses) => {
                     restored_ms = restored_ms.max(last_restore_ms(&responses, self.cluster));
                     disregard_before_restore(&mut responses, self.cluster, restored_ms);

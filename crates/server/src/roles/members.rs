@@ -113,7 +113,8 @@ impl MemberKeeper {
             let nodes: Vec<_> = nodes.map(|node| (member_of(node), node.is_voter)).collect();
             let is_due = nodes != last_nodes || waited >= polling::scaled(RECHECK_INTERVAL);
             if is_due && self.files.may_follow(&layout) {
-                if let Err(error) = run.perform(self.check(topology)).await {
+                if let Err(error) = self.check(topology).await {
+                    run.fail(error.as_ref());
                     tracing::warn!(%error, "failed to check the addresses of the metadata nodes");
                 }
                 last_nodes = nodes;

@@ -297,7 +297,9 @@ async fn keep_registered(mut running: RegisteredStorage) {
     let interval = Interval::Beat(registration::TOPOLOGY_CHECK_INTERVAL);
     let mut job = Job::new("register disks", interval, NoGroups, DiskNeed::None);
     loop {
-        if let Err(error) = job.run(running.register_changes()).await {
+        let mut run = job.due().await;
+        if let Err(error) = running.register_changes().await {
+            run.fail(error.as_ref());
             tracing::error!(error = format!("{error:#}"), "failed to register disks");
         }
     }

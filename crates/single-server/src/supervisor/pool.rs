@@ -54,7 +54,9 @@ impl PoolKeeper {
         )
         .with_retry_delay(20 * ROUND_INTERVAL);
         loop {
-            if let Err(error) = job.run(self.run_round(&mut known)).await {
+            let mut run = job.due().await;
+            if let Err(error) = self.run_round(&mut known).await {
+                run.fail(error.as_ref());
                 tracing::warn!(
                     error = format!("{error:#}"),
                     "failed to follow a change of the disks"

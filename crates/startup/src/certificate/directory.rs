@@ -81,7 +81,9 @@ pub(crate) async fn load(directory: &Path, checks: &SelfChecks, tasks: &Tasks) -
         );
         loop {
             checks.set_website_certificates(in_use(&folders), SystemClock::shared().now());
-            let scanned = job.run(scan(&directory, &mut folders, &served)).await;
+            let mut run = job.due().await;
+            let scanned = scan(&directory, &mut folders, &served).await;
+            let scanned = scanned.inspect_err(|error| run.fail(error.as_ref()));
             warn_once(&directory, scanned, &mut problem);
         }
     });

@@ -82,7 +82,7 @@ impl<const N: usize> PemFiles<N> {
                     }),
                     Err(unreadable) => Err(anyhow!(unreadable)),
                 };
-                match loaded.inspect_err(|error| run.fail(error)) {
+                match loaded.inspect_err(|error| run.fail(error.as_ref())) {
                     Ok(()) => results.set_obstacle(settings, None),
                     Err(error) if checks == CHECKS_BEFORE_WARNING => {
                         tracing::warn!(

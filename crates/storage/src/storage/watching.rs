@@ -71,10 +71,11 @@ async fn keep_scrubbing(slot: Arc<DiskSlot>, topology: TopologyCache, own_period
             continue;
         };
         let settings = scrub_settings(&topology, own_period);
-        if let Ok(pause) = run.perform(shards.scrub(settings)).await
-            && pause != SCRUB_IDLE_INTERVAL
-        {
-            job.wait_next(Interval::Pause(pause));
+        match run.perform(shards.scrub(settings)).await {
+            Ok(pause) if pause == SCRUB_IDLE_INTERVAL => run.stand_by(),
+            Ok(pause) => job.wait_next(Interval::Pause(pause)),
+            // The error was logged when it occurred.
+            Err(_) => {}
         }
     }
 }

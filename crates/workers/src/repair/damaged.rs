@@ -77,7 +77,7 @@ pub(super) async fn run(term: &Term<'_>) {
             run = job.due() => run,
         };
         if let Some(error) = last_error.take() {
-            run.fail(error);
+            run.fail_because(&error);
         }
         let damaged = term.disks.damaged_cells();
         let now = term.now();

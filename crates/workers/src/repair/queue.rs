@@ -309,7 +309,7 @@ pub(super) async fn run(term: &Term<'_>) {
             run = dispatch.due() => run,
         };
         if let Some(error) = last_error.take() {
-            run.fail(error);
+            run.fail_because(&error);
         }
         let layout = term.topology.current();
         let have_disks_changed = changes.borrow_and_update().has_changed();

@@ -86,7 +86,7 @@ impl Transfers {
                     }
                 }
                 if let Some(error) = pass.last_error {
-                    run.fail(error);
+                    run.fail_because(&error);
                     job.wait_next(Interval::Pause(RETRY_INTERVAL.min(day)));
                 }
             }

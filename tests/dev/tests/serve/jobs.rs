@@ -31,7 +31,9 @@ fn jobs_are_listed_with_their_last_run_and_error() {
     for name in ["apply lifecycle rules", "check the directories", RELOAD] {
         wait_for_job(&server, name, has_run);
     }
-    let scrub = wait_for_job(&server, "scrub disks", has_run);
+    assert!(server.admin(&["scrub", "start", "--wait"]).status.success());
+    let is_idle = |job: &Value| has_run(job) && job["is_running"] == false;
+    let scrub = wait_for_job(&server, "scrub disks", is_idle);
     assert_eq!(scrub["needs_disks"], true);
     let topology = wait_for_job(&server, "refresh the topology", has_run);
     assert_eq!(topology["watches_metadata"], true);
@@ -48,6 +50,11 @@ fn jobs_are_listed_with_their_last_run_and_error() {
     fs::write(&file, key).unwrap();
     let recovered = wait_for_job(&server, RELOAD, |job| job["is_failing"] == false);
     assert!(recovered["last_error"]["message"].is_string());
+    // A look that finds nothing to scrub is no run.
+    assert_eq!(
+        wait_for_job(&server, "scrub disks", has_run)["runs"],
+        scrub["runs"]
+    );
     let metrics = server.scrape();
     for metric in ["cairn_job_runs_total", "cairn_job_failures_total"] {
         assert!(metrics.count(metric, &[("name", RELOAD)]) > 0, "{metric}");

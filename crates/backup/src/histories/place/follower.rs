@@ -52,7 +52,7 @@ impl Place {
             report(
                 outcome
                     .and_then(Result::err)
-                    .inspect(|error| run.fail(error)),
+                    .inspect(|error| run.fail_because(error)),
             );
         }
     }

@@ -78,7 +78,7 @@ impl LoadedKeys {
                     }
                 };
                 if let Some(error) = &error {
-                    run.fail(error);
+                    run.fail_because(error);
                 }
                 // A file may be read while it is written, so an error counts only if it follows another.
                 if std::mem::replace(&mut has_failed, error.is_some()) || error.is_none() {
