@@ -245,11 +245,13 @@ impl Compaction {
                 self.is_idle = worst.is_none();
                 worst.map(Survey::new).map(Phase::Survey)
             }
-            Some(Phase::Survey(mut survey)) => Some(if survey.advance(core)? {
-                Phase::Survey(survey)
-            } else {
-                self.plan_moves(core, survey)?
-            }),
+            Some(Phase::Survey(mut survey)) => {
+                if !survey.advance(core)? {
+                    self.phase = self.plan_moves(core, survey)?;
+                    return Ok(true);
+                }
+                Some(Phase::Survey(survey))
+            }
             Some(Phase::Trim(mut survey)) => {
                 if !survey.advance(core)? {
                     if let Some(measured) = self.measure_again(core, survey.segment())? {
@@ -267,8 +269,9 @@ impl Compaction {
         Ok(self.phase.is_some())
     }
 
-    /// Selects the shards that are worth moving out of a surveyed segment.
-    fn plan_moves(&mut self, core: &Core, survey: Survey) -> Result<Phase, OutOfService> {
+    /// Selects the shards that are worth moving out of a surveyed segment. Returns `None` if the survey has freed
+    /// enough. The rest of the waste is then not counted as kept, so that it adds to that of later removals.
+    fn plan_moves(&mut self, core: &Core, survey: Survey) -> Result<Option<Phase>, OutOfService> {
         let segment = survey.segment();
         let mut shards = survey.into_shards();
         let measured = self.measure_again(core, segment)?.map(|measured| *measured);
@@ -278,12 +281,13 @@ impl Compaction {
         // Without holes, only an empty segment frees its space, which justifies more copying.
         let cost_per_freed_byte = core.lacks_holes.get().map_or(1, |()| 2 * WASTE_DIVISOR);
         if !measured.exceeds(WASTE_DIVISOR) {
-            shards.clear();
-        } else if cost > measured.waste_bytes() * cost_per_freed_byte {
+            return Ok(None);
+        }
+        if cost > measured.waste_bytes() * cost_per_freed_byte {
             shards.retain(|shard| shard.len <= SMALL_SHARD_LEN);
         }
         let shards = shards.into();
-        Ok(Phase::Move { segment, shards })
+        Ok(Some(Phase::Move { segment, shards }))
     }
 
     /// Returns the segment with the highest share of waste, if it is worth a pass.

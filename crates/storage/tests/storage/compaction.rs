@@ -191,6 +191,38 @@ async fn compaction_frees_the_blocks_between_small_shards_under_running_reads() 
 }
 
 #[tokio::test]
+async fn waste_that_was_not_worth_copying_counts_again_after_further_removals() {
+    let home = tempfile::tempdir().unwrap();
+    let disk = new_disk(home.path());
+    let store = open_with_segments(&disk, 2 << 20);
+    let len = 17 << 10;
+    let shards: Vec<_> = (0..240)
+        .map(|number| TestShard::new(blob(number), 0, &[len]))
+        .collect();
+    for shard in &shards {
+        store.write(shard).await.unwrap();
+    }
+
+    // After the second round, merging the dead records suffices. After the third, it does not.
+    for round in 1..4 {
+        let removed = shards.iter().skip(round).step_by(4).map(|shard| shard.blob);
+        store.shards.remove(removed.collect()).await.unwrap();
+        store.clock.advance(GRACE);
+        store.collect_all().await;
+        compact_all(&store).await;
+    }
+
+    let kept: Vec<_> = shards.into_iter().step_by(4).collect();
+    check_live(&store, &kept).await;
+    let live = (kept.len() * len) as u64;
+    assert!(
+        allocated(&disk) <= live * 7 / 6,
+        "{} for {live}",
+        allocated(&disk)
+    );
+}
+
+#[tokio::test]
 async fn compaction_leaves_a_damaged_shard_to_repair_and_comes_to_rest() {
     let home = tempfile::tempdir().unwrap();
     let disk = new_disk(home.path());
