@@ -86,6 +86,16 @@ impl Default for PoolSection {
     }
 }
 
+/// Settings that matter only until a new cluster accepts its first write. They have a section of their own, because
+/// earlier releases ignore the variables of an unknown section: the Helm chart must work with their images.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
+#[serde(deny_unknown_fields, default)]
+pub struct BootstrapSection {
+    /// Number of storage nodes with disks of the default class for which a new cluster waits before it creates its
+    /// first pool.
+    pub storage_nodes: u16,
+}
+
 /// Entry of `cluster.members`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {

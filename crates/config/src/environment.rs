@@ -247,9 +247,8 @@ fn advice(short: &str) -> Option<String> {
     match *words.first()? {
         "CONFIG" => Some("pass the configuration file with --config".to_owned()),
         // Earlier releases had no such sections, and started with these variables.
-        "AUDIT" | "BACKUP" | "ENCRYPTION" | "IAM" | "LDAP" | "LIFECYCLE" | "OUTBOUND" | "VAULT" => {
-            None
-        }
+        "AUDIT" | "BACKUP" | "BOOTSTRAP" | "ENCRYPTION" | "IAM" | "LDAP" | "LIFECYCLE"
+        | "OUTBOUND" | "VAULT" => None,
         "ROOT" | "MASTER" => Some(
             "the keys are CAIRN_ROOT_ACCESS_KEY, CAIRN_ROOT_SECRET_KEY and CAIRN_MASTER_KEY"
                 .to_owned(),
@@ -291,8 +290,8 @@ fn was_accepted(short: &str, setting: &Setting) -> bool {
         "dev" => !matches!(setting.key.as_str(), "directories" | "profile"),
         "console" => setting.key != "address",
         "active_storage" | "tls" => true,
-        "access_log" | "alerts" | "audit" | "backup" | "encryption" | "iam" | "ldap"
-        | "lifecycle" | "outbound" | "vault" | "website" => {
+        "access_log" | "alerts" | "audit" | "backup" | "bootstrap" | "encryption" | "iam"
+        | "ldap" | "lifecycle" | "outbound" | "vault" | "website" => {
             return true;
         }
         _ => matches!(

@@ -31,7 +31,7 @@
 //! - `active_storage` has the section `[active_storage]`.
 //! - `alerts` has `[alerts]` and `[alerts.webhooks.NAME]`.
 //! - `backup` has `[backup]`.
-//! - `cluster` has `[node]`, `[cluster]` and `[pool]`.
+//! - `cluster` has `[node]`, `[cluster]`, `[pool]` and `[bootstrap]`.
 //! - `console` has `[console]`.
 //! - `dev` has `[dev]`, and the defaults inside a container.
 //! - `disk_classes` has `storage.disk_class` and `storage.disk_classes`.
@@ -98,7 +98,7 @@ use active_storage::ActiveStorageSection;
 use alerts::{AlertsSection, WebhookSection};
 pub use aliases::{Aliases, FlagValue, ForeignCommand, foreign_flag};
 pub use backup::{BackupLocation, BackupSection};
-use cluster::{ClusterSection, NodeSection, PoolSection};
+use cluster::{BootstrapSection, ClusterSection, NodeSection, PoolSection};
 pub use cluster::{Member, Role};
 use console::ConsoleSection;
 pub use console::{BaseUrl, UrlError};
@@ -166,6 +166,8 @@ pub struct Config {
     pub tls: TlsSection,
     /// Pool for new objects of a cluster.
     pub pool: PoolSection,
+    /// First start of a cluster.
+    pub bootstrap: BootstrapSection,
     /// Encryption of objects.
     pub encryption: EncryptionSection,
     /// Provider of keys outside the cluster.

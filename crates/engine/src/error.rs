@@ -55,6 +55,9 @@ pub enum StageError<E: Error + Send + Sync + 'static> {
         /// Cause, usually the last error of a disk.
         reason: String,
     },
+    /// Like `Unavailable`, when the cluster has not created its first pool.
+    #[error("the new cluster waits for its storage nodes")]
+    NoPool,
 }
 
 /// Failure of a read.

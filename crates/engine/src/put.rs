@@ -205,10 +205,15 @@ impl Engine {
         if matches!(staged, Err(StageError::Unavailable { .. })) {
             self.shared.write_failed.notify_one();
         }
+        let lacks_pool = || {
+            let layout = self.shared.topology.current();
+            layout.pool(layout.topology().write_pool).is_none()
+        };
         match staged {
             Err(StageError::Unavailable { reason }) if is_cluster_full(&self.shared) => {
                 Err(StageError::Full { reason })
             }
+            Err(StageError::Unavailable { .. }) if lacks_pool() => Err(StageError::NoPool),
             staged => staged,
         }
     }

@@ -505,6 +505,12 @@ where
                     "The server's disks are full. Objects can be read and deleted, but not added.";
                 full.replace_message(message)
             }
+            StageError::NoPool => {
+                let early = Self::unavailable(UnavailableReason::NoWriteQuorum, &error);
+                let message = "The cluster is new, and waits for its storage nodes. \
+                               Repeat the request when they have joined.";
+                early.replace_message(message)
+            }
             StageError::Unavailable { .. } => {
                 Self::unavailable(UnavailableReason::NoWriteQuorum, &error_chain(&error))
             }

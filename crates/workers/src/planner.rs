@@ -44,6 +44,10 @@ pub struct Planner {
     pub profile: Option<Profile>,
     /// Length of the write pool's cells in bytes.
     pub cell_len: u32,
+    /// Number of storage nodes for which the first pool waits.
+    pub expected_nodes: usize,
+    /// Time without a new disk after which the first pool no longer waits for the expected nodes.
+    pub away_grace: Duration,
 }
 
 /// Result of a planning round.
@@ -135,6 +139,9 @@ impl Planner {
             None if !history.is_stable() => return Ok(RoundResult::Unfinished),
             None => profiles::automatic(&layout, &default_disks, history.known_nodes.unwrap_or(0)),
         };
+        if pool.is_none() && self.awaits_nodes(&layout, &default_disks, history) {
+            return Ok(RoundResult::Unfinished);
+        }
         if pool.is_some_and(|pool| pool.profile == wanted && pool.cell_len == self.cell_len) {
             if history.is_stable() {
                 let nodes = profiles::count_nodes(&layout, &default_disks);
@@ -145,6 +152,14 @@ impl Planner {
         ensure_pool(&self.meta, &self.topology, wanted, self.cell_len, &present).await?;
         tracing::info!(profile = %wanted, disks = default_disks.len(), "selected the profile for new objects");
         Ok(RoundResult::Unfinished)
+    }
+
+    /// Whether the first pool must wait for more storage nodes than those of `disks`. A single node is never enough in
+    /// place of several, because its loss would lose all objects.
+    fn awaits_nodes(&self, layout: &Layout, disks: &[DiskId], history: &RoundHistory) -> bool {
+        let nodes = profiles::count_nodes(layout, disks);
+        let is_overdue = PLANNING_INTERVAL * history.stable_rounds >= self.away_grace;
+        nodes < self.expected_nodes && (nodes < 2 || !is_overdue)
     }
 
     /// Adds placement groups to the first pool that is written and lacks some.

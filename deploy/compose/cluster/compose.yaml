@@ -17,6 +17,7 @@ x-meta-environment: &meta-environment
   CAIRN_NODE_ADDRESS: 0.0.0.0:9101
   CAIRN_META_DIRECTORY: /data/meta
   CAIRN_POOL_PROFILE: 2+2
+  CAIRN_BOOTSTRAP_STORAGE_NODES: "4"
   CAIRN_CLUSTER_ABORT_UPLOADS_AFTER: 7d
 
 x-storage-environment: &storage-environment

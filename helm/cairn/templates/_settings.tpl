@@ -193,6 +193,11 @@ arguments in them. Arguments: the root context and the workload.
   valueFrom:
     {{- /* Optional, because a rollback to an earlier chart removes the key before it replaces the pods. */}}
     configMapKeyRef: {name: {{ include "cairn.name" $root }}-cluster, key: replace-lost-if-new, optional: true}
+{{- else if eq $workload.role "meta" }}
+- name: CAIRN_BOOTSTRAP_STORAGE_NODES
+  valueFrom:
+    {{- /* Optional for the same reason. An image without this setting ignores it. */}}
+    configMapKeyRef: {name: {{ include "cairn.name" $root }}-cluster, key: storage-nodes, optional: true}
 {{- else if eq $workload.role "gateway" }}
 {{- /* The default of node.state_directory. An image before format 10 would not start with that setting. */}}
 - name: STATE_DIRECTORY

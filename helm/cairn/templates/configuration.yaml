@@ -19,6 +19,7 @@ metadata:
   {{- include "cairn.metadata" (list . "cluster") | nindent 2 }}
 data:
   members: {{ join "," $members | quote }}
+  storage-nodes: {{ include "cairn.drivesOfPods" . | fromJsonArray | len | quote }}
   replace-lost: {{ eq (toString .Values.storage.replaceLost) "true" | quote }}
   replace-lost-if-new: {{ eq (toString .Values.storage.replaceLost) "ifNew" | quote }}
 {{- end }}

@@ -145,6 +145,10 @@ class Objects(Case):
             data = release.get("ConfigMap", "cairn-cluster")["data"]
             self.assertEqual([data["replace-lost"], data["replace-lost-if-new"]], expected)
 
+    def test_new_cluster_waits_for_the_pods_with_the_default_class_of_disks(self) -> None:
+        release = render(storage("", a=3, b=2, cold={"diskClass": "hdd"}))
+        self.assertEqual(release.get("ConfigMap", "cairn-cluster")["data"]["storage-nodes"], "5")
+
     def test_options_of_a_group_are_merged_over_those_of_its_role(self) -> None:
         release = matrix()["production"]
         self.assertEqual(

@@ -150,6 +150,7 @@ async fn describe(process: &Process, role: Role) -> Result<ProcessReport> {
         let limited =
             |name: &String| Some(name.clone()).filter(|name| name.len() <= LOCATION_LEN_MAX);
         report.has_fixed_profile = Some(config.pool_profile()?.is_some());
+        report.expected_storage_nodes = config.bootstrap.storage_nodes.into();
         report.zone = limited(&config.node.zone).unwrap_or_default();
         report.host = limited(&config.node.host).unwrap_or_default();
     }

@@ -69,7 +69,7 @@ impl Inspector {
         findings.extend(self.check_metadata(layout, report, responses.chosen_voters.as_ref()));
         findings.extend(disks::directories::check(server.as_ref(), &storage.disks));
         findings.append(&mut storage.findings);
-        findings.extend(self.check_write_quorum(layout, server.is_some()));
+        findings.extend(self.check_write_quorum(layout, server.is_some(), list));
         findings.extend(writes::probes::check(&responses.own, list, &findings));
         findings.extend(of_other_keys.into_iter().chain(of_root_keys));
         unchecked::remove_explained(&mut findings);
@@ -180,8 +180,16 @@ impl Inspector {
         (statuses, findings)
     }
 
-    fn check_write_quorum(&self, layout: &Layout, is_single_server: bool) -> Option<Finding> {
-        let problem = || prediction::no_quorum(layout, &self.shards, is_single_server);
+    fn check_write_quorum(
+        &self,
+        layout: &Layout,
+        is_single_server: bool,
+        list: Option<&ProcessList>,
+    ) -> Option<Finding> {
+        let problem = || {
+            let meta_nodes = self.reports_of(list, Role::Meta);
+            prediction::no_quorum(layout, &self.shards, is_single_server, &meta_nodes)
+        };
         (!self.accepts_shards(layout)).then(problem)
     }
 

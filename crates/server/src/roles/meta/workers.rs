@@ -36,6 +36,8 @@ pub(super) fn start_workers(
         shards: clients.shards.clone(),
         profile: config.pool_profile()?,
         cell_len: config.pool.cell_len_bytes,
+        expected_nodes: config.bootstrap.storage_nodes.into(),
+        away_grace: config.cluster.away_grace.get(),
     };
     tasks.spawn_essential("planner", planner.run());
     let recoder = clients.recoder(clients.conversion_engine(config, tasks)?);

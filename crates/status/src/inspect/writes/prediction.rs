@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use cairn_admin_api::status::{Finding, FindingKind, Writes};
+use cairn_census::{planning, profiles};
 use cairn_cluster_client::ShardClient;
+use cairn_cluster_client::reports::ProcessReport;
 use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, NodeId};
@@ -27,12 +29,16 @@ pub(crate) fn accepts_shards(layout: &Layout, shards: &ShardClient, memo: &Write
 }
 
 /// Returns the problem of a store that accepts no shards.
-pub(crate) fn no_quorum(layout: &Layout, shards: &ShardClient, is_single_server: bool) -> Finding {
+pub(crate) fn no_quorum(
+    layout: &Layout,
+    shards: &ShardClient,
+    is_single_server: bool,
+    meta_nodes: &[ProcessReport],
+) -> Finding {
     let has_pool = layout.pool(layout.topology().write_pool).is_some();
     let kind = FindingKind::NoWriteQuorum;
     if !has_pool && !is_single_server {
-        let finding = kind.about_store("no pool accepts writes yet");
-        return finding.cure("start more storage nodes");
+        return no_pool(layout, shards, meta_nodes);
     }
     let finding =
         kind.about_store("too few disks accept writes, so only inline objects can be stored");
@@ -46,6 +52,26 @@ pub(crate) fn no_quorum(layout: &Layout, shards: &ShardClient, is_single_server:
         )),
         None => finding.cure("bring back the missing and failed disks, or make room on the full ones"),
     }
+}
+
+/// Returns the problem of a cluster that has not created its first pool.
+fn no_pool(layout: &Layout, shards: &ShardClient, meta_nodes: &[ProcessReport]) -> Finding {
+    let kind = FindingKind::NoWriteQuorum;
+    let present = planning::present_disks(layout, shards);
+    let joined = profiles::count_nodes(layout, &planning::of_class(layout, &present, ""));
+    let settings = meta_nodes.iter().map(|node| node.expected_storage_nodes);
+    let expected = settings.max().unwrap_or(0) as usize;
+    if joined >= expected {
+        let finding = kind.about_store("no pool accepts writes yet");
+        return finding.cure("start more storage nodes");
+    }
+    let finding = kind.about_store(format!(
+        "the new cluster waits for its storage nodes: {joined} of {expected} have joined"
+    ));
+    finding.cure(
+        "start the others. If none joins for cluster.away_grace (20 minutes by default), the cluster goes on \
+         with two or more. To go on sooner, lower bootstrap.storage_nodes on the metadata nodes, and restart them",
+    )
 }
 
 /// Returns how shards of a storage class are written if `is_live` selects the writable disks. Either a placement
