@@ -1,15 +1,17 @@
 //! Conversion of blobs to the pool of their storage class: the blobs that are due, and the work records
 //! through which `cairn admin convert` and the worker communicate.
 //!
-//! Each record has one writer, so no update is lost. The admin API stores a [`Conversion`] under a new name
-//! to request it, and deletes that record to cancel it. The worker stores the [`Journal`], and deletes a
-//! request once the journal lists it as finished. Releases may add fields, so every field has a default.
+//! No record is read, changed and stored by two writers, so no update is lost. The admin API or the planner stores a
+//! [`Conversion`] under a new name to request it, and the admin API deletes that record to cancel it. The worker
+//! stores the [`Journal`], and deletes a request once the journal lists it as finished. Releases may add fields, so
+//! every field has a default.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{Blobs, MutateError, QueryError, ShardClient, WorkRecords};
+use cairn_runtime::random;
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{BlobId, GroupId, PlacementGroupId, PoolId};
 use cairn_types::namespace::data::BlobEntry;
@@ -17,6 +19,7 @@ use cairn_types::storage_class::StorageClass;
 use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::placement::FREE_MIN_PERCENT;
 use crate::reports::Census;
 
 /// Prefix of the names of all records.
@@ -37,12 +40,14 @@ const PAGE_LEN: u32 = 500;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Conversion {
-    /// Unique id. Conversions run in the order of their ids.
+    /// Unique id. Conversions run in the order of their ids, the automatic ones last.
     pub id: String,
     /// Name of the bucket; `None` for all buckets.
     pub bucket: Option<String>,
     /// Id of the bucket; `None` for all buckets.
     pub bucket_id: Option<u64>,
+    /// Whether the cluster has requested the conversion by itself, after it has grown.
+    pub is_automatic: bool,
     /// Stage of the work.
     pub state: ConversionState,
     /// Blobs that had to be converted when they were counted.
@@ -178,6 +183,11 @@ impl Amount {
 }
 
 impl Conversion {
+    /// Returns an id for a conversion that is requested now.
+    pub fn new_id(now: Timestamp) -> String {
+        format!("{:012x}{:08x}", now.as_millis(), random::u32())
+    }
+
     /// Returns whether the blob belongs to a bucket of this conversion.
     pub fn covers(&self, entry: &BlobEntry) -> bool {
         self.bucket_id.is_none_or(|id| id == entry.bucket.get())
@@ -296,12 +306,17 @@ impl Conversions {
     pub fn unfinished(&self) -> Vec<Conversion> {
         let open = self.requests.iter();
         let open = open.filter(|request| !self.journal.has_finished(&request.id));
-        open.map(|request| {
+        let open = open.map(|request| {
             let current = self.journal.current.as_ref();
             let progress = current.filter(|current| current.id == request.id);
-            progress.unwrap_or(request).clone()
-        })
-        .collect()
+            Conversion {
+                is_automatic: request.is_automatic,
+                ..progress.unwrap_or(request).clone()
+            }
+        });
+        let mut unfinished: Vec<Conversion> = open.collect();
+        unfinished.sort_by_key(|conversion| conversion.is_automatic);
+        unfinished
     }
 }
 
@@ -319,6 +334,24 @@ pub fn pool_obstacle(layout: &Layout, shards: &ShardClient, pool: PoolId) -> Opt
     let mut members = groups.flat_map(|group| &group.members);
     let disk = members.find(|disk| !shards.is_writable(**disk))?;
     Some(format!("waiting until disk {disk} can be written to"))
+}
+
+/// Returns the reason why an automatic conversion must leave the free space to the clients, if there is one. The new
+/// profile may take more space than the old one.
+pub fn space_obstacle(layout: &Layout, shards: &ShardClient) -> Option<String> {
+    let groups = layout.groups(layout.preferred_groups(layout.topology().write_pool));
+    let mut members = groups.flat_map(|group| &group.members);
+    let disk = members.find(|disk| {
+        let free_bytes = shards.available_bytes(**disk);
+        free_bytes.is_some_and(|free_bytes| is_nearly_full(shards.live_bytes(**disk), free_bytes))
+    })?;
+    Some(format!(
+        "waiting for room on disk {disk}; `cairn admin convert --all` goes on anyway"
+    ))
+}
+
+fn is_nearly_full(live_bytes: u64, free_bytes: u64) -> bool {
+    free_bytes < live_bytes.saturating_add(free_bytes) / 100 * FREE_MIN_PERCENT
 }
 
 /// Returns the advice to convert, if the census has found blobs of an earlier write pool that can be
@@ -405,4 +438,35 @@ fn first_position(
 fn encode(value: &impl Serialize) -> Bytes {
     let json = serde_json::to_vec(value);
     json.expect("a record has only strings for keys").into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn disk_is_nearly_full_above_85_percent_of_what_it_can_hold() {
+        for (live_bytes, free_bytes, expected) in
+            [(0, 100, false), (8500, 1500, false), (8600, 1400, true)]
+        {
+            assert_eq!(is_nearly_full(live_bytes, free_bytes), expected);
+        }
+    }
+
+    #[test]
+    fn automatic_conversion_runs_last_until_an_operator_takes_it_over() {
+        let conversion = |id: &str, is_automatic| Conversion {
+            id: id.to_owned(),
+            is_automatic,
+            ..Conversion::default()
+        };
+        let mut all = Conversions::default();
+        all.journal.current = Some(conversion("1", true));
+        all.requests = vec![conversion("1", true), conversion("2", false)];
+        let automatic_last = [conversion("2", false), conversion("1", true)];
+        assert_eq!(all.unfinished(), automatic_last);
+
+        all.requests = vec![conversion("1", false), conversion("2", false)];
+        assert_eq!(all.unfinished(), all.requests);
+    }
 }

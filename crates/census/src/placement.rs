@@ -17,6 +17,7 @@ use cairn_types::id::{DiskId, PlacementGroupId};
 use cairn_types::storage_class::disk_class_name;
 
 pub use balance::{balance, next_moves};
+pub(crate) use forecast::FREE_MIN_PERCENT;
 use forecast::Forecast;
 
 /// Space that disks and placement groups use.

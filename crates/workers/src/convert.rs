@@ -1,5 +1,6 @@
 //! Background task that re-encodes blobs to the pool of their storage class: those of fallback pools and of
-//! outgrown or retiring placement groups by itself, and all others when an operator requests it.
+//! outgrown or retiring placement groups by itself, and all others when an operator or the planner
+//! requests it.
 //!
 //! The leader of the root group finds the blobs and keeps the progress, and all metadata nodes copy them
 //! (`recoder`). A converted blob has left its old placement group, so repeating any part of the work is
@@ -21,7 +22,7 @@ use cairn_engine::{RecodeError, Recoded};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_runtime::{Backoff, Metrics, polling};
 use cairn_types::cluster::PlacementGroup;
-use cairn_types::id::{BlobId, Epoch, GroupId};
+use cairn_types::id::{BlobId, Epoch, GroupId, PoolId};
 use cairn_types::namespace::data::BlobEntry;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -44,6 +45,10 @@ const PASS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Pause after such a pass that has found unreadable blobs.
 const PASS_RETRY_INTERVAL: Duration = Duration::from_mins(5);
+
+/// Time for which the write pool must stay the same before an automatic conversion works. Meanwhile, further nodes may
+/// join, and uploads to the earlier pool end.
+const GROWTH_GRACE: Duration = Duration::from_mins(1);
 
 /// Maximum length of a note in characters, so that the journal fits into its record.
 const MAX_NOTE_LEN: usize = 300;
@@ -119,12 +124,34 @@ impl Pass {
     }
 }
 
+/// Write pool that this worker has seen last.
+struct KnownPool {
+    id: PoolId,
+    /// Monotonic time at which the worker first saw the pool.
+    since: Duration,
+}
+
+impl KnownPool {
+    /// Returns the time for which the write pool of `layout` is known.
+    fn age(&mut self, layout: &Layout, now: Duration) -> Duration {
+        let id = layout.topology().write_pool;
+        if self.id != id {
+            *self = Self { id, since: now };
+        }
+        now.saturating_sub(self.since)
+    }
+}
+
 impl Converter {
     /// Runs rounds until the future is dropped.
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let mut fallback = Pass::default();
             let mut retiring = Pass::default();
+            let mut pool = KnownPool {
+                id: PoolId::new(0),
+                since: Duration::ZERO,
+            };
             let mut stalls = BACKOFF;
             let mut has_maintenance = false;
             let interval = Interval::ScaledBeat(IDLE_INTERVAL);
@@ -147,7 +174,7 @@ impl Converter {
                     continue;
                 }
                 let started = self.now();
-                let round = self.run_round(&mut fallback, &mut retiring, job.groups());
+                let round = self.run_round(&mut fallback, &mut retiring, &mut pool, job.groups());
                 match run.perform(round).await {
                     Ok(RoundResult::Worked) => {
                         stalls.reset();
@@ -172,6 +199,7 @@ impl Converter {
         &self,
         fallback: &mut Pass,
         retiring: &mut Pass,
+        pool: &mut KnownPool,
         changes: &mut Changes,
     ) -> Result<RoundResult, RoundError> {
         let layout = self.topology.current();
@@ -207,11 +235,33 @@ impl Converter {
         // The next round must find the request again, even if this one stores nothing.
         changes.reset();
         let mut journal = all.journal.clone();
-        let result = self.continue_request(first, &mut journal).await?;
+        let result = if let Some(note) = self.automatic_delay(&layout, &first, pool) {
+            journal.current = Some(Conversion { note, ..first });
+            self.empty_retiring(&layout, retiring).await?
+        } else {
+            self.continue_request(first, &mut journal).await?
+        };
         if journal != all.journal {
             journal.store(&records).await?;
         }
         Ok(result)
+    }
+
+    /// Returns the reason why a conversion that no operator has requested must wait, if there is one.
+    fn automatic_delay(
+        &self,
+        layout: &Layout,
+        job: &Conversion,
+        pool: &mut KnownPool,
+    ) -> Option<String> {
+        if !job.is_automatic {
+            return None;
+        }
+        if pool.age(layout, self.now()) < polling::scaled(GROWTH_GRACE) {
+            return Some("waiting a minute for further nodes".to_owned());
+        }
+        let is_converting = job.state == ConversionState::Converting;
+        conversion::space_obstacle(layout, &self.shards).filter(|_| is_converting)
     }
 
     async fn empty_retiring(
@@ -278,6 +328,7 @@ impl Converter {
                 id: job.id,
                 bucket: job.bucket,
                 bucket_id: job.bucket_id,
+                is_automatic: job.is_automatic,
                 state: ConversionState::Counting,
                 ..Conversion::default()
             };

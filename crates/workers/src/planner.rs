@@ -1,15 +1,18 @@
 //! Background task that creates the write pool and adds placement groups, until that pool and those of
-//! storage classes have the groups that their disks need.
+//! storage classes have the groups that their disks need. When a grown cluster gets another profile, the task also
+//! requests the conversion of the older objects.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cairn_census::conversion::{Conversion, Conversions};
 use cairn_census::planning::{
     PlanningError, ensure_pool, extend_pool, lacks_groups, of_class, present_disks,
 };
 use cairn_census::profiles;
+use cairn_census::restore::RestoreState;
 use cairn_cluster_client::topology::Layout;
-use cairn_cluster_client::{Changes, MetaClient, ShardClient, TopologyCache};
+use cairn_cluster_client::{Changes, MetaClient, ShardClient, TopologyCache, WorkRecords};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_types::cluster::Profile;
 use cairn_types::id::{DiskId, GroupId, PoolId};
@@ -73,6 +76,8 @@ struct RoundHistory {
     /// Number of nodes for which the profile was chosen; `None` while there is no write pool. A new planner counts
     /// the nodes that the pool uses.
     known_nodes: Option<usize>,
+    /// Profile that this planner has chosen for a grown cluster, until it has requested the conversion to it.
+    grown_profile: Option<Profile>,
 }
 
 impl Planner {
@@ -147,7 +152,15 @@ impl Planner {
                 let nodes = profiles::count_nodes(&layout, &default_disks);
                 history.known_nodes = history.known_nodes.max(Some(nodes));
             }
+            if history.grown_profile == Some(wanted) {
+                self.request_conversion().await?;
+            }
+            history.grown_profile = None;
             return self.extend_pools(&layout, &present, history).await;
+        }
+        // An operator who changes the setting also decides about the older objects.
+        if self.profile.is_none() && pool.is_some_and(|pool| pool.profile != wanted) {
+            history.grown_profile = Some(wanted);
         }
         ensure_pool(&self.meta, &self.topology, wanted, self.cell_len, &present).await?;
         tracing::info!(profile = %wanted, disks = default_disks.len(), "selected the profile for new objects");
@@ -160,6 +173,29 @@ impl Planner {
         let nodes = profiles::count_nodes(layout, disks);
         let is_overdue = PLANNING_INTERVAL * history.stable_rounds >= self.away_grace;
         nodes < self.expected_nodes && (nodes < 2 || !is_overdue)
+    }
+
+    /// Requests the conversion of all buckets, unless one is unfinished: that one begins again by itself when the
+    /// write pool changes. A restore requests its own at its end.
+    async fn request_conversion(&self) -> Result<(), PlanningError> {
+        if !self.meta.has_maintenance().await? {
+            return Ok(());
+        }
+        let records = WorkRecords::new(self.meta.clone());
+        let restore = RestoreState::load(&records).await?;
+        let unfinished = Conversions::load(&records).await?.unfinished();
+        let is_requested = unfinished.iter().any(|job| job.bucket_id.is_none());
+        if is_requested || restore.is_some_and(|restore| restore.is_running) {
+            return Ok(());
+        }
+        let conversion = Conversion {
+            id: Conversion::new_id(self.meta.clock().now()),
+            is_automatic: true,
+            ..Conversion::default()
+        };
+        conversion.request(&records).await?;
+        tracing::info!("requested the conversion of older objects to the new profile");
+        Ok(())
     }
 
     /// Adds placement groups to the first pool that is written and lacks some.

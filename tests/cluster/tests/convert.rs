@@ -1,4 +1,5 @@
-//! Objects get the profile of the write pool: by `cairn admin convert`, or by themselves from a fallback pool.
+//! Objects get the profile of the write pool: by `cairn admin convert`, or by themselves after growth and from a
+//! fallback pool.
 
 use std::fs;
 
@@ -11,7 +12,10 @@ use cairn_dev_tests::wait;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-use crate::fixture::{KIB, MIB, TIMEOUT, create_buckets, first_client, runtime, start_cluster};
+use crate::fixture::{
+    KIB, MIB, TIMEOUT, create_buckets, first_client, runtime, start_cluster,
+    start_cluster_with_environment,
+};
 use crate::prepare_stop::{assert_exit, prepare_stop};
 
 const OBJECTS: u64 = 8;
@@ -56,8 +60,10 @@ fn bucket_of_a_grown_cluster_is_converted_by_the_next_leader_and_survives_two_lo
         )
     };
     let listed = versions();
+    cluster.admin_stdout(&["repair", "pause"]);
     cluster.run(&["add", "storage"]);
-    wait_for_profile(&cluster, "2+2");
+    wait_for_automatic_conversion(&cluster);
+    convert(&cluster, &["--all", "--cancel"]);
 
     let missing = cluster.admin(&["convert", "absent"]);
     assert_eq!(missing.status.code(), Some(1));
@@ -85,6 +91,45 @@ fn bucket_of_a_grown_cluster_is_converted_by_the_next_leader_and_survives_two_lo
         let body = send(&runtime, &client, Request::key("GET", LOCKED, key));
         assert!(body == big.bytes(), "{key}");
     }
+    cluster.finish(&[]);
+}
+
+#[test]
+fn new_cluster_waits_for_its_nodes_and_converts_by_itself_when_a_late_one_joins() {
+    let runtime = runtime();
+    let arguments = [
+        "--meta=1",
+        "--storage=3",
+        "--gateways=1",
+        "--set=meta.data_groups=1",
+        "--no-start",
+    ];
+    let faster = |_: &_| vec![("CAIRN_TEST_POLLING_DIVISOR".to_owned(), "20".to_owned())];
+    let cluster = start_cluster_with_environment("late-node", &arguments, faster);
+    cluster.control("start", &["meta-1", "storage-1", "storage-2", "gateway-1"]);
+    await_status(&cluster, "waits for its storage nodes: 2 of 3 have joined");
+    let client = first_client(&cluster);
+    let bucket = create_buckets(&runtime, &cluster, "late-node", 1).remove(0);
+    let early = Request::key("PUT", &bucket, "early").body(object(1).bytes());
+    let refusal = runtime.block_on(client.send(early)).unwrap();
+    assert_eq!(refusal.status, 503);
+    assert!(refusal.text().contains("waits for its storage nodes"));
+
+    cluster.control("stop", &["meta-1"]);
+    cluster.run(&["up", "--no-start", "--set=cluster.away_grace=3s"]);
+    cluster.control("start", &["meta-1"]);
+    wait_for_profile(&cluster, "1+1");
+    cluster.wait_until_writable();
+    put_all(&runtime, &client, &bucket);
+
+    cluster.control("start", &["storage-3"]);
+    let is_converted = wait::until(TIMEOUT, || convert(&cluster, &[])[0]["state"] == "done");
+    let conversions = convert(&cluster, &[]);
+    assert!(is_converted, "{conversions:#}");
+    assert_eq!(conversions[0]["is_automatic"], true);
+    assert_eq!(conversions[0]["converted"]["blobs"], OBJECTS);
+    assert_eq!(due_blobs(&cluster, "--all"), 0);
+    check_all(&runtime, &client, &bucket);
     cluster.finish(&[]);
 }
 
@@ -233,9 +278,8 @@ fn assert_all_nodes_have_copied(cluster: &Cluster) {
     }
 }
 
-/// Pauses repair, starts and cancels the conversion of `other`, and starts that of `LOCKED`. Returns its id.
+/// Starts and cancels the conversion of `other`, and starts that of `LOCKED`. Returns its id.
 fn start_while_paused(cluster: &Cluster, other: &str) -> Value {
-    cluster.admin_stdout(&["repair", "pause"]);
     convert(cluster, &[other]);
     assert_eq!(
         convert(cluster, &[other, "--cancel"])[0]["state"],
@@ -275,6 +319,11 @@ fn due_blobs(cluster: &Cluster, bucket: &str) -> u64 {
     convert(cluster, &[bucket, "--dry-run"])[0]["due"]["blobs"]
         .as_u64()
         .unwrap()
+}
+
+fn wait_for_automatic_conversion(cluster: &Cluster) {
+    let is_requested = wait::until(TIMEOUT, || convert(cluster, &[])[0]["is_automatic"] == true);
+    assert!(is_requested, "{:#}", convert(cluster, &[]));
 }
 
 fn wait_for_profile(cluster: &Cluster, profile: &str) {

@@ -11,7 +11,6 @@ use cairn_census::profiles;
 use cairn_cluster_client::reports::Role;
 use cairn_cluster_client::{Blobs, Buckets, QueryError, Reports, WorkRecords};
 use cairn_master_key::reports_of;
-use cairn_runtime::random;
 use cairn_status::inspect::redundancy::profile::ProfileOrigin;
 use cairn_types::cluster::Profile;
 use cairn_types::id::BlobId;
@@ -190,15 +189,22 @@ async fn start(manager: &ClusterManager, mut new: Conversion) -> Result<Conversi
     let records = WorkRecords::new(manager.meta.clone());
     let unfinished = Conversions::load(&records).await?.unfinished();
     if let Some(same) = unfinished.iter().find(|one| one.bucket_id == new.bucket_id) {
-        return Ok(same.clone());
+        if same.is_automatic {
+            // The operator takes the conversion over, so that it waits for nothing else than any other.
+            new.id.clone_from(&same.id);
+            new.request(&records).await?;
+        }
+        return Ok(Conversion {
+            is_automatic: false,
+            ..same.clone()
+        });
     }
     if unfinished.len() >= MAX_UNFINISHED {
         return Err(ChangeError::Refused(format!(
             "{MAX_UNFINISHED} conversions are waiting already: wait for them, or cancel them and use --all"
         )));
     }
-    let now_ms = manager.meta.clock().now().as_millis();
-    new.id = format!("{now_ms:012x}{:08x}", random::u32());
+    new.id = Conversion::new_id(manager.meta.clock().now());
     new.request(&records).await?;
     Ok(new)
 }

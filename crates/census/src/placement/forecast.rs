@@ -16,7 +16,7 @@ const HEADROOM_BYTES: u64 = 32 << 20;
 const NOMINAL_BYTES: u64 = 1 << 20;
 
 /// Percentage of a target that should stay free. With less, a disk is reported as nearly full.
-const FREE_MIN_PERCENT: u64 = 15;
+pub(crate) const FREE_MIN_PERCENT: u64 = 15;
 
 /// Unit in which the bytes that disks have to receive are compared. Less delays a rebuild only by minutes.
 const ARRIVING_UNIT_BYTES: u64 = 16 << 30;
