@@ -1,59 +1,83 @@
 # The cluster's directory on the operator's computer: its keys, and the archives for the machines.
 # shellcheck shell=bash
 
+# Files of the directory that each machine gets. The optional ones have settings: a machine that
+# joins a cluster from before a setting must behave like the others.
+required_files=(id members root-keys.env master.key)
+optional_files=(metrics.token region abort-uploads-after list-usable-buckets storage-nodes)
+
+check_directory() {
+    [ -f "$1/members" ] || fail "$1 is not the directory of a cluster: create one with 'cairn-cluster up'"
+}
+
+check_role() {
+    is_among "$1" "${all_roles[@]}" || fail "'$1' is not a role: use meta, storage or gateway"
+}
+
+# Creates the authority and the keys that a directory lacks. The other arguments are the machines for the metadata.
+create_directory() {
+    local directory=$1
+    shift
+    umask 077
+    mkdir -p "$directory"
+    chmod 700 "$directory"
+    "$cairn" admin ca init --directory "$directory" >/dev/null
+    [ -s "$directory/root-keys.env" ] ||
+        printf 'CAIRN_ROOT_ACCESS_KEY=%s\nCAIRN_ROOT_SECRET_KEY=%s\n' "$(random_hex 10)" "$(random_hex 20)" \
+            >"$directory/root-keys.env"
+    [ -s "$directory/master.key" ] || printf '%s\n' "$(random_hex 32)" >"$directory/master.key"
+    printf '%s\n' "$(random_hex 16)" >"$directory/id"
+    echo 7d >"$directory/abort-uploads-after"
+    # This file comes last, because it shows that the directory is complete.
+    printf '%s\n' "$@" >"$directory/members"
+    # No power cut may take the keys of a cluster that runs.
+    sync --file-system "$directory"
+}
+
 init() {
     [ $# -ge 2 ] || wrong_usage
     local directory=$1 machine
     shift
     for machine; do check_name "$machine"; done
     [ -z "$(printf '%s\n' "$@" | sort | uniq -d)" ] || fail "a machine is named twice"
-    [ ! -e "$directory" ] || fail "$directory exists already; to add a machine to its cluster, use 'pack'"
-    umask 077
-    mkdir -p "$directory"
-    "$cairn" admin ca init --directory "$directory" >/dev/null
-    printf 'CAIRN_ROOT_ACCESS_KEY=%s\nCAIRN_ROOT_SECRET_KEY=%s\n' "$(random_hex 10)" "$(random_hex 20)" \
-        >"$directory/root-keys.env"
-    printf '%s\n' "$(random_hex 32)" >"$directory/master.key"
-    printf '%s\n' "$(random_hex 16)" >"$directory/id"
-    printf '%s\n' "$@" >"$directory/members"
-    # A file, so that a node that joins a cluster from before this default does not begin to abort its uploads.
-    echo 7d >"$directory/abort-uploads-after"
+    [ ! -e "$directory" ] || fail "$directory exists already; to add a machine to its cluster, use 'up'"
+    create_directory "$directory" "$@"
     echo "Created the certificate authority and the keys in $directory. Keep it secret, and back it up."
+}
+
+# Prints the roles that a machine has or gets: all_roles_of DIRECTORY MACHINE 'MEMBER...' FURTHER_ROLE...
+all_roles_of() {
+    local role wanted
+    wanted=$(roles_of "$1" "$2" | xargs echo "${@:4}")
+    # The cluster is created only when all members run.
+    if is_among "$2" "$3"; then wanted="${wanted:-storage gateway} meta"; fi
+    for role in "${all_roles[@]}"; do
+        if is_among "$role" "${wanted:-storage}"; then echo "$role"; fi
+    done
 }
 
 pack() {
     [ $# -ge 2 ] || wrong_usage
     local directory=$1 machine=$2 role file
     shift 2
-    local roles=("$@")
     check_name "$machine"
-    [ -f "$directory/members" ] || fail "$directory was not created by 'cairn-cluster init'"
+    check_directory "$directory"
     [ ! -t 1 ] || fail "the archive contains keys; send it on: ... | ssh root@$machine cairn-cluster join"
-    for role; do
-        [[ $role =~ ^(meta|storage|gateway)$ ]] || fail "'$role' is not a role: use meta, storage or gateway"
-    done
-    for role in "${all_roles[@]}"; do
-        [ ! -d "$directory/$role/$machine" ] || roles+=("$role")
-    done
-    # The cluster is created only when all members run.
-    if grep -qxF "$machine" "$directory/members"; then
-        [ ${#roles[@]} -gt 0 ] || roles=(storage gateway)
-        roles+=(meta)
-    elif [[ " $* " == *" meta "* ]]; then
+    for role; do check_role "$role"; done
+    if is_among meta "$@" && ! grep -qxF "$machine" "$directory/members"; then
         # A metadata node that finds itself in its list of members becomes a voter.
         echo "$machine" >>"$directory/members"
     fi
-    [ ${#roles[@]} -gt 0 ] || roles=(storage)
 
     umask 077
     create_scratch
-    for role in $(printf '%s\n' "${roles[@]}" | sort -u); do
+    for role in $(all_roles_of "$directory" "$machine" "$(xargs <"$directory/members")" "$@"); do
         "$cairn" admin ca issue --directory "$directory" --role "$role" --node "$machine" \
             --days "$certificate_days" >/dev/null
         cp -RL "$directory/$role/$machine" "$scratch/$role"
     done
-    cp "$directory"/{id,members,root-keys.env,master.key} "$scratch"
-    for file in region abort-uploads-after; do
+    for file in "${required_files[@]}"; do cp "$directory/$file" "$scratch"; done
+    for file in "${optional_files[@]}"; do
         [ ! -f "$directory/$file" ] || cp "$directory/$file" "$scratch"
     done
     echo "$machine" >"$scratch/name"
@@ -62,15 +86,15 @@ pack() {
 
 renew() {
     [ $# -ge 1 ] || wrong_usage
-    local directory=$1 path machine failed=()
+    local directory=$1 machine failed=()
     shift
-    [ -f "$directory/members" ] || fail "$directory was not created by 'cairn-cluster init'"
+    check_directory "$directory"
     local packed=() machines=("$@")
-    for path in "$directory"/{meta,storage,gateway}/*; do packed+=("${path##*/}"); done
-    [ ${#packed[@]} -gt 0 ] || fail "no machine has certificates from $directory yet: use 'pack'"
-    [ $# -gt 0 ] || mapfile -t machines < <(printf '%s\n' "${packed[@]}" | sort -uV)
+    mapfile -t packed < <(machines_of "$directory")
+    [ ${#packed[@]} -gt 0 ] || fail "no machine has certificates from $directory yet: use 'up'"
+    [ $# -gt 0 ] || machines=("${packed[@]}")
     for machine in "${machines[@]}"; do
-        [[ " ${packed[*]} " == *" $machine "* ]] || fail "$machine has no certificates from $directory: use 'pack'"
+        is_among "$machine" "${packed[@]}" || fail "$machine has no certificates from $directory: use 'up'"
     done
     for machine in "${machines[@]}"; do
         echo "$machine:"

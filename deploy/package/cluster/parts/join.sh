@@ -21,6 +21,9 @@ configuration() {
         -e "s|^directories = .*|directories = $(toml_list "$@")|" \
         -e "s|^region = .*|region = \"$(region)\"|" \
         -e "s|^abort_uploads_after = .*|abort_uploads_after = \"$(packed_value abort-uploads-after 0ms)\"|" \
+        -e "s|^list_usable_buckets = .*|list_usable_buckets = \"$(packed_value list-usable-buckets auto)\"|" \
+        -e "s|^storage_nodes = .*|storage_nodes = $(packed_value storage-nodes 0)|" \
+        -e "s|^metrics_token_file|$([ -f "$scratch/metrics.token" ] || echo '#')&|" \
         "$prefix/share/cairn/$role.toml"
 }
 
@@ -54,7 +57,8 @@ install_keys() {
     getent passwd cairn >/dev/null || useradd --system --user-group --home-dir /var/lib/cairn --shell /bin/false cairn
     install -d "$(dirname "$settings")"
     install -d -m 750 -g cairn "$settings"
-    for file in id name root-keys.env master.key; do
+    for file in id name root-keys.env master.key metrics.token; do
+        [ -f "$scratch/$file" ] || continue
         if [ ! -e "$settings/$file" ]; then
             put 640 "$scratch/$file" "$settings/$file"
         elif ! cmp -s "$scratch/$file" "$settings/$file"; then
@@ -73,9 +77,9 @@ server_has_data() {
 # Stops the single server, and writes the settings that continue with its store to $scratch/store.
 take_over_server() {
     [[ -d $scratch/storage && $(head -n 1 "$scratch/members") == "$(<"$scratch/name")" ]] ||
-        fail "--keep-data needs the first machine of 'init', with all roles"
+        fail "--keep-data needs the first machine of the cluster, with all roles"
     cmp -s "$scratch/root-keys.env" /etc/cairn/root-keys.env ||
-        fail "copy the server's root-keys.env and master.key into the directory of 'init', and pack again"
+        fail "copy the server's root-keys.env and master.key into the cluster's directory, and try again"
     install -d -o cairn -g cairn -m 700 /var/lib/cairn-meta
     chown cairn "$scratch" "$scratch/master.key"
     systemctl stop cairn
@@ -87,7 +91,7 @@ take_over_server() {
         >"$scratch/store" ||
         fail "the single server is stopped, and has not handed its store over; remove the cause, and try again"
     [ "$(store_setting s3.region)" = "\"$(region)\"" ] ||
-        fail "the single server is stopped; in the directory of 'init', run 'echo $(store_setting s3.region) >region', and pack again"
+        fail "the single server is stopped; in the cluster's directory, run 'echo $(store_setting s3.region) >region', and try again"
     echo "cairn-cluster: of /etc/cairn/cairn.toml, only disks, region and certificate are kept. Backups of objects" \
         "end until $settings/meta.toml has backup.destination on all metadata nodes, and alerts until it has [alerts]." \
         "The other machines serve plain HTTP until $settings/gateway.toml names a certificate." \
@@ -168,10 +172,12 @@ join() {
     if ! $starts; then
         # The service would create this directory at its first start.
         [ ! -d "$scratch/meta" ] || install -d -o cairn -g cairn -m 700 /var/lib/cairn-meta
-        systemctl --quiet enable "${new_units[@]}"
+        systemctl --quiet enable "${new_units[@]}" cairn-cluster.target
         echo "Started nothing. After the restore, run: systemctl start ${new_units[*]}"
         return
     fi
-    systemctl --quiet enable --now "${new_units[@]}"
+    systemctl --quiet enable "${new_units[@]}" cairn-cluster.target
+    systemctl start "${new_units[@]}"
+    systemctl start --job-mode=ignore-requirements cairn-cluster.target
     echo "Started ${new_units[*]}."
 }

@@ -1,0 +1,280 @@
+# Functions that run as root on a machine. `on` in machines.sh sends this file with each call, so they work before Cairn
+# is installed, and must work with every release of it. The arguments are the name of a function and its arguments.
+# shellcheck shell=bash
+set -euo pipefail
+shopt -s inherit_errexit nullglob
+export LC_ALL=C PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+
+settings=/etc/cairn/cluster
+disks=/mnt/cairn
+state=/run/cairn-cluster
+wait_seconds=300
+
+fail() {
+    echo "cairn-cluster: $*" >&2
+    exit 1
+}
+
+# Prints the roles that have settings on this machine.
+configured_roles() {
+    local role
+    for role in meta storage gateway; do
+        if [ -f "$settings/$role.toml" ]; then echo "$role"; fi
+    done
+}
+
+# Prints the roles that start at boot.
+enabled_roles() {
+    local role
+    for role in $(configured_roles); do
+        if systemctl --quiet is-enabled "cairn-$role"; then echo "$role"; fi
+    done
+}
+
+# --- checks, which change nothing -----------------------------------------------------------------------------
+
+# Prints facts about this machine, each as a word and its value.
+describe() {
+    echo "architecture $(uname -m)"
+    case $(command -v cairn) in
+    /usr/bin/cairn) echo 'installed deb' ;;
+    /usr/local/bin/cairn) echo 'installed tar' ;;
+    esac
+    if command -v apt-get >/dev/null; then echo 'has_apt yes'; fi
+    if [ -f "$settings/id" ]; then echo "id $(<"$settings/id")"; fi
+    if [ -f "$settings/name" ]; then echo "name $(<"$settings/name")"; fi
+    if grep -qs '^tls_certificate_file' "$settings/gateway.toml"; then echo 'scheme https'; fi
+    echo "roles $(configured_roles | xargs)"
+    echo "enabled_roles $(enabled_roles | xargs)"
+    echo "time_ms $(date +%s%3N)"
+}
+
+# Prints the obstacles to new roles as lines that begin with "problem" or "warning". The first argument is true if the
+# machine keeps the store of its single server. Each other one is a role with its ports, as in meta:9101,9102.
+check_machine() {
+    local keeps_data=$1 role
+    shift
+    [ -d /run/systemd/system ] || echo 'problem it does not run systemd'
+    if [ "$(timedatectl show --value --property NTPSynchronized 2>/dev/null)" = no ]; then
+        echo 'warning its clock is not synchronized: run an NTP client'
+    fi
+    [ -f "$settings/id" ] || check_server "$keeps_data"
+    for role; do
+        check_ports "${role#*:}"
+        if $keeps_data; then continue; fi
+        case $role in
+        meta:*) check_empty /var/lib/cairn-meta ;;
+        storage:*) check_disks ;;
+        esac
+    done
+}
+
+check_server() {
+    if $1; then
+        [ -f /etc/cairn/root-keys.env ] || echo 'problem --keep-data needs a single server there, but it has none'
+    elif systemctl --quiet is-enabled cairn 2>/dev/null &&
+        [[ $(cairn admin --config /etc/cairn/cairn.toml bucket list --json 2>/dev/null) == *'"name"'* ]]; then
+        echo "problem its single server is in use. To make that store the cluster's, name this machine first, and" \
+            "add --keep-data. To leave it out, run 'systemctl disable --now cairn' there"
+    fi
+}
+
+# Checks that no program listens on these ports, except for the single server, which `join` stops.
+check_ports() {
+    local port socket server own=''
+    server=$(systemctl show --value --property MainPID cairn 2>/dev/null) || server=0
+    [ "${server:-0}" = 0 ] || own=$(find "/proc/$server/fd" -type l -printf '%l' 2>/dev/null) || true
+    for port in ${1//,/ }; do
+        # The columns of a socket begin with its number, its address, its peer and its state, where 0A is LISTEN.
+        while read -r socket; do
+            [[ $own == *"socket:[$socket]"* ]] || echo "problem another program listens on port $port"
+        done < <(cat /proc/net/tcp* | awk -v end="$(printf ':%04X$' "$port")" '$2 ~ end && $4 == "0A" { print $10 }')
+    done | uniq
+}
+
+check_empty() {
+    [ ! -d "$1" ] || [ -z "$(find "$1" -mindepth 1 -maxdepth 1 ! -name lost+found -print -quit)" ] ||
+        echo "problem $1 is not empty"
+}
+
+check_disks() {
+    local path mounted=()
+    for path in "$disks"/*/; do
+        path=${path%/}
+        if ! mountpoint -q "$path"; then
+            echo "problem no disk is mounted at $path: mount one, or remove the directory"
+            continue
+        fi
+        mounted+=("$path")
+        [[ ${path##*/} =~ ^[a-z0-9][a-z0-9.-]{0,62}$ ]] ||
+            echo "problem the name of $path may have only a-z, 0-9, - and ."
+        [ -w "$path" ] || echo "problem $path is read-only"
+        check_empty "$path"
+    done
+    if [ ${#mounted[@]} -eq 0 ]; then
+        echo "problem no disk is mounted in $disks: mount one at $disks/disk1"
+    elif [ -n "$(stat --format %d "${mounted[@]}" | sort | uniq -d)" ]; then
+        echo "warning several directories in $disks are on one file system, and fail together"
+    fi
+}
+
+# Prints a problem for each machine that this one cannot find or reach. The first argument is the name of this machine.
+# Each other one is a machine with its ports, as in cairn2:9201,9202.
+check_peers() {
+    local own=$1 peer name address
+    local -A names=()
+    shift
+    getent ahosts "$own" >/dev/null || echo "problem it cannot resolve its own name: add that to DNS or /etc/hosts"
+    for peer; do
+        name=${peer%:*}
+        address=$(getent ahostsv4 "$name" | awk 'NR == 1 { print $1 }') || address=''
+        if [ -z "$address" ]; then
+            echo "problem it finds no IPv4 address for $name: add that name to DNS or /etc/hosts"
+        elif [[ $address == 127.* ]]; then
+            echo "problem it resolves $name to $address, which is the machine itself"
+        elif [ -n "${names[$address]:-}" ]; then
+            echo "problem it resolves both ${names[$address]} and $name to $address"
+        else
+            names[$address]=$name
+            check_route "$name" "$address" "${peer#*:}" &
+        fi
+    done
+    wait
+}
+
+# Checks that packets reach these ports. A refusal counts as a success, because the roles may not run yet.
+check_route() {
+    local port blocked
+    blocked=$(
+        for port in ${3//,/ }; do
+            # shellcheck disable=SC2016 # The inner shell expands its arguments.
+            { error=$(timeout 5 bash -c ': <"/dev/tcp/$1/$2"' bash "$2" "$port" 2>&1) ||
+                [[ $error == *refused* ]] || echo "$port"; } &
+        done | sort | xargs
+    )
+    [ -z "$blocked" ] || echo "problem it cannot reach $1 ($2) on these ports: $blocked. Check the firewalls"
+}
+
+# Prints a key file of the single server.
+server_key() {
+    case $1 in
+    root-keys.env) cat /etc/cairn/root-keys.env ;;
+    master.key) cat /var/lib/cairn-state/master.key ;;
+    esac
+}
+
+# --- changes --------------------------------------------------------------------------------------------------
+
+# Waits until no other change runs. From here on, the end of the connection does not interrupt the caller.
+begin_change() {
+    trap '' HUP PIPE
+    mkdir -p "$state"
+    exec 9>"$state/lock"
+    flock 9
+}
+
+# Installs the package on standard input, and restarts nothing. The arguments are deb or tar, and its SHA-256.
+install_package() {
+    local output role
+    begin_change
+    package=$(mktemp --suffix ".$1" /var/tmp/cairn.XXXXXXXX)
+    trap 'rm -f "$package"' EXIT
+    cat >"$package"
+    [ "$(sha256sum <"$package")" = "$2  -" ] || fail "the copy of the package is incomplete"
+    # With this directory, the package does not start a single server.
+    mkdir -p "$settings"
+    output=$("install_$1" "$package" 2>&1 && cairn --version 2>&1) || fail "$output"
+    systemctl daemon-reload
+    # An earlier release has not linked its roles to the target.
+    for role in $(enabled_roles); do systemctl --quiet enable "cairn-$role" cairn-cluster.target || true; done
+}
+
+install_deb() {
+    chmod 644 "$1"
+    DEBIAN_FRONTEND=noninteractive apt-get install --yes --reinstall --allow-downgrades \
+        --option DPkg::Lock::Timeout=$wait_seconds --option Dpkg::Options::=--force-confold "$1" </dev/null
+}
+
+install_tar() {
+    tar --extract --gzip --no-same-owner --no-overwrite-dir --strip-components=1 --directory /usr/local --file "$1"
+}
+
+join() {
+    begin_change
+    cairn-cluster join "$@"
+}
+
+start_roles() {
+    systemctl --quiet enable --now "${@/#/cairn-}"
+    # The roles that the operator has stopped stay so.
+    systemctl start --job-mode=ignore-requirements cairn-cluster.target
+}
+
+# Waits until these roles are ready, whatever the state of the other machines.
+await_roles() {
+    local role reason
+    for role; do
+        until reason=$(cairn healthcheck --config "$settings/$role.toml" 2>&1); do
+            if [ "$SECONDS" -ge "$wait_seconds" ]; then
+                journalctl --unit "cairn-$role" --lines 10 --output cat --no-pager >&2
+                fail "cairn-$role is not ready after $wait_seconds s (${reason#cairn: }); its log ends as above"
+            fi
+            sleep 1
+        done
+    done
+}
+
+# Waits until the roles of this machine are ready and, unless it has only a storage node, the whole cluster.
+await_cluster() {
+    # A restart whose caller was interrupted may still be running.
+    (begin_change)
+    cairn-cluster wait
+}
+
+admin() {
+    cairn-cluster admin "$@"
+}
+
+# Succeeds if all roles run the installed program.
+runs_installed_release() {
+    local role
+    for role in $(enabled_roles); do
+        cmp -s "/proc/$(systemctl show --value --property MainPID "cairn-$role")/exe" "$(command -v cairn)" || return 1
+    done
+}
+
+# Succeeds if the rolling restart with this id has restarted the roles, and none of their files has changed since.
+has_restarted() {
+    [ "$(cat "$state/restarted" 2>/dev/null)" = "$1" ] && runs_installed_release &&
+        [ -z "$(find /etc/cairn /etc/systemd/system -path '*cairn*' -cnewer "$state/restarted" -print -quit)" ]
+}
+
+prepare_stop() (
+    set -a
+    # shellcheck source=/dev/null
+    . "$settings/root-keys.env"
+    cairn admin prepare-stop --config "$settings/$1.toml" "${@:2}"
+)
+
+# Restarts the roles, unless the cluster cannot spare them. The argument is the id of the rolling restart.
+restart_roles() {
+    local role other output roles prepared=()
+    begin_change
+    mapfile -t roles < <(enabled_roles)
+    # The services prepare their stop too, but go on after a refusal. A gateway is never refused.
+    for role in storage meta; do
+        [[ " ${roles[*]} " == *" $role "* ]] || continue
+        prepared+=("$role")
+        if ! output=$(prepare_stop "$role" --timeout 2m 2>&1); then
+            for other in "${prepared[@]}"; do prepare_stop "$other" --cancel >/dev/null || true; done
+            fail "$output"
+        fi
+    done
+    echo "$1" >"$state/restarting"
+    systemctl daemon-reload
+    systemctl restart "${roles[@]/#/cairn-}"
+    # The file keeps its time, which is before the start of the roles.
+    mv "$state/restarting" "$state/restarted"
+}
+
+"$@"
