@@ -171,10 +171,8 @@ record_plan() {
         (pack "$directory" "$machine" ${roles[$machine]}) >/dev/null
     done
     # Only a cluster that has no pool yet uses this number.
-    if [ -f "$directory/storage-nodes" ]; then
-        local storage_nodes=("$directory"/storage/*)
-        echo ${#storage_nodes[@]} >"$directory/storage-nodes"
-    fi
+    local storage_nodes=("$directory"/storage/*)
+    echo ${#storage_nodes[@]} >"$directory/storage-nodes"
 }
 
 # Creates the directory of a new cluster, with the settings that the manual recommends.
@@ -194,7 +192,6 @@ create_recommended_directory() {
     fi
     random_hex 32 >"$directory/metrics.token"
     echo on >"$directory/list-usable-buckets"
-    echo 0 >"$directory/storage-nodes"
     create_directory "$directory" "${founders[@]}"
 }
 
