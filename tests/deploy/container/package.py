@@ -70,7 +70,8 @@ class DebianPackage(unittest.TestCase):
         run("lintian", "--allow-root", "--fail-on=error,warning", self.package)
 
     def test_systemd_accepts_the_unit_files(self) -> None:
-        self.assertEqual(self.chroot(f"systemd-analyze verify cairn.service {' '.join(ROLE_UNITS)} 2>&1"), "")
+        units = " ".join(("cairn.service", "cairn-cluster.target", *ROLE_UNITS))
+        self.assertEqual(self.chroot(f"systemd-analyze verify {units} 2>&1"), "")
 
     def test_roles_are_not_enabled_and_as_confined_as_the_single_server(self) -> None:
         units = self.root / "lib/systemd/system"
@@ -89,7 +90,7 @@ class DebianPackage(unittest.TestCase):
 
     def test_man_pages_and_completions_are_usable(self) -> None:
         self.assertIn("--in-memory", self.chroot("man cairn-dev"))
-        self.assertIn("cairn-cluster join", self.chroot("man cairn-cluster"))
+        self.assertIn("cairn-cluster up", self.chroot("man cairn-cluster"))
         self.chroot("bash -c '. /usr/share/bash-completion/completions/cairn && complete -p cairn'")
 
     def test_service_starts_at_boot_with_its_own_keys(self) -> None:

@@ -4,6 +4,7 @@ The tests run in the order of their names, and each continues with the cluster t
 logs of the machines are saved in target/machines.
 """
 
+import json
 import os
 import secrets
 import sys
@@ -14,6 +15,7 @@ from typing import Any
 
 import guide
 from capture import Capture
+from failover import Failover
 from harness import run
 from load import Load, client
 from machine import Machine
@@ -21,11 +23,21 @@ from machine_test import MachineTest
 from network import isolate
 from paths import REPOSITORY
 from waiting import wait_until
+from webhook import Webhook
 
 ROLES = ("meta", "storage", "gateway")
 UNITS = " ".join(f"cairn-{role}" for role in ROLES)
 BUCKET = "first"
 LARGE = 3 * 1024 * 1024
+ADMIN = "cairn admin --cluster ~/my-cluster"
+# The workstation plays the other S3 server of the guide.
+BACKUP_SERVER = """
+systemd-run --quiet --setenv CAIRN_S3_ADDRESS=0.0.0.0:9000 --setenv CAIRN_ROOT_ACCESS_KEY=BACKUPKEY \\
+    --setenv CAIRN_ROOT_SECRET_KEY=BACKUPSECRET --setenv HOME="$HOME" /usr/local/bin/cairn dev ~/backups
+timeout 60 sh -c 'until cairn healthcheck; do sleep 0.2; done'
+AWS_ACCESS_KEY_ID=BACKUPKEY AWS_SECRET_ACCESS_KEY=BACKUPSECRET aws --region us-east-1 \\
+    --endpoint-url http://127.0.0.1:9000 s3api create-bucket --bucket backups --object-lock-enabled-for-bucket
+"""
 
 
 def process_ids(machine: Machine) -> list[str]:
@@ -34,10 +46,14 @@ def process_ids(machine: Machine) -> list[str]:
     return ids
 
 
+def metrics_urls(machine: Machine) -> list[str]:
+    return [f"http://{machine.host.address}:{port}/metrics" for port in (9001, 9102, 9202)]
+
+
 def certificate_expiry(machine: Machine) -> list[float]:
     """Returns the expiry time of the certificate that each role has loaded."""
-    urls = [f"http://{machine.host.address}:{port}/metrics" for port in (9001, 9102, 9202)]
-    lines = run("curl", "--silent", "--fail", *urls).splitlines()
+    token = machine.shell("cat /etc/cairn/cluster/metrics.token").strip()
+    lines = run("curl", "--silent", "--fail", "--oauth2-bearer", token, *metrics_urls(machine)).splitlines()
     return [float(line.split()[-1]) for line in lines if line.startswith("cairn_rpc_certificate_expiry_time_seconds")]
 
 
@@ -46,8 +62,15 @@ class Cluster(MachineTest):
     def setUpClass(cls) -> None:
         cls.create_machines(12)
 
-        block = "".join(guide.commands("Three machines"))
-        cls.workstation.shell(f"cd cairn\n{guide.after_build(block, 'make package')}")
+        cls.webhook = cls.enterClassContext(Webhook(cls.network.address))
+        cls.setup = guide.after_build("".join(guide.commands("Three machines")), "make package")
+        [cls.protection] = guide.commands("Backup and alerts")
+        cls.summary = cls.operate(cls.setup.replace("sudo ", ""))
+        cls.first_process_ids = [process_ids(machine) for machine in cls.three]
+        cls.operate(BACKUP_SERVER)
+        protection = cls.protection.replace("https://s3.example.com", "http://workstation:9000")
+        cls.operate(protection.replace("https://ntfy.sh/YOUR-TOPIC", cls.webhook.url))
+        cls.operate(*guide.commands("Store a file"))
         keys = cls.operate(". ~/my-cluster/root-keys.env; echo $CAIRN_ROOT_ACCESS_KEY $CAIRN_ROOT_SECRET_KEY").split()
         cls.s3 = [client(f"http://{machine.host.address}:9000", *keys) for machine in cls.three]
 
@@ -77,8 +100,24 @@ class Cluster(MachineTest):
         load.assert_nothing_failed()
         load.assert_nothing_lost()
 
+    def test_00_five_commands_lead_to_backup_and_alerts_without_a_restart(self) -> None:
+        commands = (self.setup + self.protection).replace("\\\n", "").splitlines()
+        self.assertLessEqual(len(commands), 5)
+        self.assertIn("http://cairn1:9000", self.summary)
+        self.assertIsNotNone(self.status()["full_backup"])
+        self.operate(f"{ADMIN} alerts test")
+        self.assertTrue(any(message["test"] for message in self.webhook.messages))
+        self.assertEqual([process_ids(machine) for machine in self.three], self.first_process_ids)
+
+    def test_00_new_cluster_has_the_recommended_settings(self) -> None:
+        self.assertRegex(self.operate(f"{ADMIN} config show"), r"backup\.retention\W+30d")
+        for url in metrics_urls(self.three[0]):
+            self.assertIn("bearer token", run("curl", "--silent", url))
+        settings = self.three[0].shell("cat /etc/cairn/cluster/*.toml").splitlines()
+        self.assertLessEqual({'abort_uploads_after = "7d"', 'list_usable_buckets = "on"'}, set(settings))
+
     def test_01_every_machine_serves_the_same_objects(self) -> None:
-        self.wait_for_profile("4+2")
+        self.assertEqual([pool["profile"] for pool in self.status()["pools"]], ["4+2"])
         self.assertEqual(len(self.status()["disks"]), 6)
         content = self.put("large")
         for s3 in self.s3:
@@ -117,6 +156,11 @@ class Cluster(MachineTest):
         before = self.operate(checksums)
         self.operate("cairn-cluster init ~/other cairn1")
         for script, message in {
+            "cairn-cluster up ~/third cairn1 cairn2": "at least three machines",
+            "cairn-cluster up ~/third cairn1 cairn2 cairn3": "cairn3: it belongs to another cluster",
+            "cairn-cluster up ~/cairn cairn1 cairn2 cairn3": "not the directory of a cluster",
+            "cairn-cluster up ~/my-cluster cairn4 --zone rack1": "none follows",
+            "cairn-cluster upgrade ~/my-cluster README.md": "not a package",
             "cairn-cluster init ~/my-cluster cairn1": "exists already",
             "cairn-cluster init ~/third Cairn_1": "not a valid name",
             "cairn-cluster pack ~/my-cluster cairn1 metadata": "not a role",
@@ -128,6 +172,7 @@ class Cluster(MachineTest):
             self.assertIn(message, self.refusal(script))
         self.assertEqual(self.operate(checksums), before)
         self.assertFalse((self.workstation.root / "etc/cairn").exists())
+        self.assertFalse((self.workstation.root / "root/third").exists())
 
     def test_05_certificates_are_renewed_without_a_restart(self) -> None:
         before = [(process_ids(machine), certificate_expiry(machine)) for machine in self.three]
@@ -143,24 +188,61 @@ class Cluster(MachineTest):
     def test_06_upgrade_of_the_package_restarts_nothing(self) -> None:
         machine = self.three[0]
         ids = process_ids(machine)
+        self.operate("scp target/package/cairn_*.deb cairn1:cairn.deb")
         self.assertIn("cairn-meta.service still runs", machine.shell("dpkg --install cairn.deb"))
         self.assertIn("cairn-meta.service", machine.shell("needrestart -l -r a 2>&1"))
         self.assertEqual(process_ids(machine), ids)
         self.assertEqual(machine.attempt("systemctl is-active cairn").stdout, "inactive\n")
 
-    def test_07_rolling_restart_fails_no_request(self) -> None:
+    def stop_at(self, command: str, line: str) -> None:
+        """Runs a command of the operator, and kills it when it has printed a line."""
+        self.operate(f"""
+            : >~/progress; {command.strip()} &>>~/progress &
+            until grep -q '{line}' ~/progress; do kill -0 $! || {{ cat ~/progress; exit 1; }}; sleep 0.05; done
+            kill -KILL $!
+        """)
+
+    def test_07_rolling_restart_fails_no_request_and_resumes(self) -> None:
         before = [process_ids(machine) for machine in self.three]
-        [block] = guide.commands("Restart or upgrade")
-        # Without a load balancer, a client must avoid the gateway that restarts.
-        for machine, s3 in zip(self.three, self.s3[1:] + self.s3[:1], strict=True):
-            with self.load([s3]):
-                self.operate(block.replace("cairn1 cairn2 cairn3", machine.name).replace("break", "exit"))
+        restart, _ = guide.commands("Restart or upgrade")
+        self.three[2].host.disconnect()
+        self.assertIn("cairn3: cannot log in", self.refusal(restart))
+        self.three[2].host.connect()
+        self.three[2].shell("cairn-cluster wait")
+        self.assertEqual([process_ids(machine) for machine in self.three], before)
+
+        with self.load([Failover(self.s3)]):
+            self.stop_at(restart, "cairn2: restarting")
+            self.assertIn("cairn1: restarted already", self.operate(restart))
         for machine, ids in zip(self.three, before, strict=True):
             self.assertFalse(set(ids) & set(process_ids(machine)))
             # systemd ignores the result of `prepare-stop`, so only the log shows it.
             for role in ROLES:
                 log = machine.shell(f"journalctl --unit cairn-{role} --output cat")
                 self.assertRegex(log, r"(?m)^[a-z ]+: the process can be stopped$")
+
+    def test_07_upgrade_restarts_only_for_another_release_and_resumes(self) -> None:
+        _, upgrade = guide.commands("Restart or upgrade")
+        self.assertNotIn("restarting", self.operate(upgrade))
+        self.operate("""
+            dpkg-deb --raw-extract target/package/cairn_*.deb ~/next
+            echo 'another release' >>~/next/usr/bin/cairn
+            dpkg-deb -Znone --build ~/next ~/next.deb
+        """)
+        upgrade = f"{upgrade.strip()} ~/next.deb"
+        with self.load([Failover(self.s3)]):
+            self.stop_at(upgrade, "cairn2: restarting")
+            self.assertIn("cairn1: runs this release already", self.operate(upgrade))
+        for machine in self.three:
+            for pid in process_ids(machine):
+                self.assertEqual(machine.shell(f"tail -c 16 /proc/{pid}/exe"), "another release\n")
+
+    def test_08_target_stops_and_starts_all_roles(self) -> None:
+        machine = self.three[1]
+        machine.shell("systemctl is-active cairn-cluster.target; systemctl stop cairn-cluster.target")
+        states = f"systemctl show --value --property ActiveState {UNITS}"
+        wait_until(lambda: set(machine.shell(states).split()) == {"inactive"}, "all roles have stopped")
+        machine.shell("systemctl start cairn-cluster.target; cairn-cluster wait")
 
     def test_08_crashed_role_starts_again(self) -> None:
         machine = self.three[1]
@@ -196,19 +278,48 @@ class Cluster(MachineTest):
             machine.shell("cairn-cluster wait")
             self.assert_stored(s3, "before-the-outage", content)
 
+    def test_11_all_problems_of_new_machines_are_listed_before_any_change(self) -> None:
+        fourth, fifth = self.machines[3:5]
+        fourth.boot()
+        fifth.boot()
+        fourth.shell("""
+            touch /mnt/cairn/disk1/file; mkdir /mnt/cairn/disk2
+            systemd-run --quiet --unit squatter /usr/sbin/sshd -D -p 9201
+        """)
+        fifth.shell("""
+            sed -i.before /cairn2$/d /etc/hosts
+            printf '#!/bin/sh\\nexec /usr/bin/date --date "1 minute" "$@"' | install /dev/stdin /usr/local/bin/date
+        """)
+        refusal = self.refusal("cairn-cluster up ~/my-cluster cairn4 cairn5 cairn6")
+        for problem in (
+            "cairn4: /mnt/cairn/disk1 is not empty",
+            "cairn4: no disk is mounted at /mnt/cairn/disk2",
+            "cairn4: another program listens on port 9201",
+            "cairn5: it finds no IPv4 address for cairn2",
+            "the clock of cairn5 is at least",
+            "cairn6: cannot log in",
+        ):
+            self.assertIn(problem, refusal)
+        self.assertEqual(self.operate("find ~/my-cluster -name 'cairn[456]'"), "")
+        fourth.shell("test ! -e /etc/cairn; rm -r /mnt/cairn/disk{1/file,2}; systemctl stop squatter")
+        fifth.shell("test ! -e /etc/cairn; mv /etc/hosts.before /etc/hosts; rm /usr/local/bin/date")
+
     def test_11_twelve_machines_survive_the_loss_of_four(self) -> None:
         old = self.put("on-three")
         for machine in self.machines[3:]:
-            machine.boot()
-        storage, metadata, conversion = guide.commands("Grow to twelve machines")
-        [archive] = guide.commands("Without the Debian package")
-        self.operate(storage.replace("{4..12}", "{4..11}"))
-        self.wait_for_profile("4+2")
-        join = "cairn-cluster pack ~/my-cluster $machine | ssh $machine cairn-cluster join --zone rack1"
-        self.operate(f"machine=cairn12\n{archive}{join}")
+            if not machine.process:
+                machine.boot()
+        storage, metadata = guide.commands("Grow to twelve machines")
+        eleven = storage.replace("{4..12}", "{4..11}")
+        self.stop_at(eleven, "cairn6: installing")
+        self.assertNotIn("cairn4: installing", self.operate(eleven))
         self.operate(metadata)
+        self.wait_for_profile("4+2")
+        self.operate("cairn-cluster up ~/my-cluster --package target/package/cairn-*.tar.gz --zone rack1 cairn12")
         self.wait_for_profile("8+4")
-        self.operate(conversion)
+        wait_until(lambda: self.status()["conversions"], "the cluster requests a conversion")
+        [conversion] = json.loads(self.operate(f"{ADMIN} convert --wait --timeout 10m --json"))["conversions"]
+        self.assertTrue(conversion["is_automatic"])
         status = self.status()
         self.assertEqual({len(group["voters"]) for group in status["groups"]}, {5})
         self.assertEqual({node["name"]: node["zone"] for node in status["nodes"] if node["zone"]}, {"cairn12": "rack1"})
@@ -232,6 +343,7 @@ class Cluster(MachineTest):
         self.assertEqual(machine.attempt("systemctl is-active cairn-storage").stdout, "inactive\n")
         self.assertEqual(machine.shell("find /etc/systemd -name 'cairn*'"), "")
         self.assertGreater(len(list(machine.disks[0].iterdir())), 1)
+        self.operate(f"scp target/package/cairn_*.deb {machine.name}:cairn.deb")
         machine.shell("dpkg --install cairn.deb")
         self.assertEqual(machine.attempt("systemctl is-enabled cairn").stdout, "disabled\n")
         machine.shell("systemctl enable --now cairn-storage; cairn-cluster wait")

@@ -21,11 +21,11 @@ class MachineTest(unittest.TestCase):
     def create_machines(cls, total: int) -> None:
         """Creates the workstation and `total` machines, and boots the first three."""
         directory = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        network = Network()
+        cls.network = Network()
         disks = {"workstation": 0} | {f"cairn{number}": 2 if number <= 3 else 1 for number in range(1, total + 1)}
         everything = []
         for name, count in disks.items():
-            everything.append(Machine(network.add_host(name), Path(os.environ["MACHINE_ROOT"]), directory, count))
+            everything.append(Machine(cls.network.add_host(name), Path(os.environ["MACHINE_ROOT"]), directory, count))
             cls.addClassCleanup(everything[-1].remove)
         cls.workstation, *cls.machines = everything
         cls.three = cls.machines[:3]

@@ -140,7 +140,8 @@ class OneServer(MachineTest):
             "cairn-cluster init ~/other cairn1; cairn-cluster pack ~/other cairn1 | ssh cairn1 cairn-cluster join"
         )
         self.assertIn("add --keep-data", self.refusal(forgetful))
-        self.operate(block(SETUP, "join --keep-data"))
+        self.assertIn("add --keep-data", self.refusal("cairn-cluster up ~/my-cluster cairn1 cairn2 cairn3"))
+        self.operate(block(SETUP, "--keep-data"))
         self.assertNotEqual(self.server.attempt("systemctl start cairn").returncode, 0)
         wait_until(lambda: self.status()["survives"].get("nodes") == 1, "a machine may fail", interval_seconds=1)
         self.assert_photo(TRUST + CLIENT.replace("http:", "https:"))
