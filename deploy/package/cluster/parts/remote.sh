@@ -207,8 +207,8 @@ join() {
 
 start_roles() {
     systemctl --quiet enable --now "${@/#/cairn-}"
-    # The roles that the operator has stopped stay so.
-    systemctl start --job-mode=ignore-requirements cairn-cluster.target
+    # The roles that the operator has stopped stay so. An earlier release has no target.
+    systemctl start --job-mode=ignore-requirements cairn-cluster.target 2>/dev/null || true
 }
 
 # Waits until these roles are ready, whatever the state of the other machines.
