@@ -1,0 +1,109 @@
+# The cluster's directory on the operator's computer: its keys, and the archives for the machines.
+# shellcheck shell=bash
+
+# Files of the directory that each machine gets. The optional ones have settings: a machine that
+# joins a cluster from before a setting must behave like the others.
+required_files=(id members root-keys.env master.key)
+optional_files=(metrics.token region abort-uploads-after list-usable-buckets storage-nodes)
+
+check_directory() {
+    [ -f "$1/members" ] || fail "$1 is not the directory of a cluster: create one with 'cairn-cluster up'"
+}
+
+check_role() {
+    is_among "$1" "${all_roles[@]}" || fail "'$1' is not a role: use meta, storage or gateway"
+}
+
+# Creates the authority and the keys that a directory lacks. The other arguments are the machines for the metadata.
+create_directory() {
+    local directory=$1
+    shift
+    umask 077
+    mkdir -p "$directory"
+    chmod 700 "$directory"
+    "$cairn" admin ca init --directory "$directory" >/dev/null
+    [ -s "$directory/root-keys.env" ] ||
+        printf 'CAIRN_ROOT_ACCESS_KEY=%s\nCAIRN_ROOT_SECRET_KEY=%s\n' "$(random_hex 10)" "$(random_hex 20)" \
+            >"$directory/root-keys.env"
+    [ -s "$directory/master.key" ] || printf '%s\n' "$(random_hex 32)" >"$directory/master.key"
+    printf '%s\n' "$(random_hex 16)" >"$directory/id"
+    echo 7d >"$directory/abort-uploads-after"
+    # This file comes last, because it shows that the directory is complete.
+    printf '%s\n' "$@" >"$directory/members"
+    # No power cut may take the keys of a cluster that runs.
+    sync --file-system "$directory"
+}
+
+init() {
+    [ $# -ge 2 ] || wrong_usage
+    local directory=$1 machine
+    shift
+    for machine; do check_name "$machine"; done
+    [ -z "$(printf '%s\n' "$@" | sort | uniq -d)" ] || fail "a machine is named twice"
+    [ ! -e "$directory" ] || fail "$directory exists already; to add a machine to its cluster, use 'up'"
+    create_directory "$directory" "$@"
+    echo "Created the certificate authority and the keys in $directory. Keep it secret, and back it up."
+}
+
+# Prints the roles that a machine has or gets: all_roles_of DIRECTORY MACHINE 'MEMBER...' FURTHER_ROLE...
+all_roles_of() {
+    local role wanted
+    wanted=$(roles_of "$1" "$2" | xargs echo "${@:4}")
+    # The cluster is created only when all members run.
+    if is_among "$2" "$3"; then wanted="${wanted:-storage gateway} meta"; fi
+    for role in "${all_roles[@]}"; do
+        if is_among "$role" "${wanted:-storage}"; then echo "$role"; fi
+    done
+}
+
+pack() {
+    [ $# -ge 2 ] || wrong_usage
+    local directory=$1 machine=$2 role file
+    shift 2
+    check_name "$machine"
+    check_directory "$directory"
+    [ ! -t 1 ] || fail "the archive contains keys; send it on: ... | ssh root@$machine cairn-cluster join"
+    for role; do check_role "$role"; done
+    if is_among meta "$@" && ! grep -qxF "$machine" "$directory/members"; then
+        # A metadata node that finds itself in its list of members becomes a voter.
+        echo "$machine" >>"$directory/members"
+    fi
+
+    umask 077
+    create_scratch
+    for role in $(all_roles_of "$directory" "$machine" "$(xargs <"$directory/members")" "$@"); do
+        "$cairn" admin ca issue --directory "$directory" --role "$role" --node "$machine" \
+            --days "$certificate_days" >/dev/null
+        cp -RL "$directory/$role/$machine" "$scratch/$role"
+    done
+    for file in "${required_files[@]}"; do cp "$directory/$file" "$scratch"; done
+    for file in "${optional_files[@]}"; do
+        [ ! -f "$directory/$file" ] || cp "$directory/$file" "$scratch"
+    done
+    echo "$machine" >"$scratch/name"
+    tar -c -C "$scratch" .
+}
+
+renew() {
+    [ $# -ge 1 ] || wrong_usage
+    local directory=$1 machine failed=()
+    shift
+    check_directory "$directory"
+    local packed=() machines=("$@")
+    mapfile -t packed < <(machines_of "$directory")
+    [ ${#packed[@]} -gt 0 ] || fail "no machine has certificates from $directory yet: use 'up'"
+    [ $# -gt 0 ] || machines=("${packed[@]}")
+    for machine in "${machines[@]}"; do
+        is_among "$machine" "${packed[@]}" || fail "$machine has no certificates from $directory: use 'up'"
+    done
+    for machine in "${machines[@]}"; do
+        echo "$machine:"
+        # A machine that has been set up anew for something else must not join again.
+        # shellcheck disable=SC2029 # The path of the settings is the same on all machines.
+        "$0" pack "$directory" "$machine" | ssh "root@$machine" \
+            "if [ -f $settings/id ]; then cairn-cluster join; else echo 'It is in no cluster.' >&2 && exit 1; fi" ||
+            failed+=("$machine")
+    done
+    [ ${#failed[@]} -eq 0 ] ||
+        fail "not renewed: ${failed[*]}. Repeat the command. If a machine is gone for good, delete $directory/*/MACHINE"
+}
