@@ -35,7 +35,7 @@ pub use disks::{DeviceStatus, DiskStateName, DiskStatus, PoolStatus, ServiceStat
 pub use feeds::{ConsumerStatus, FeedsSummary};
 pub use finding::{Finding, FindingKind};
 pub use full_backup::{BackupActivity, BackupGap, BackupGapKind, BackupView, FullBackup};
-pub use keys::{EncryptionStatus, MasterKeyState, MasterKeyStatus};
+pub use keys::{CertificateStatus, EncryptionStatus, MasterKeyState, MasterKeyStatus};
 pub use metadata::{GroupBacklog, GroupStatus, MetaDiskStatus, MetaRows, ReplicaStatus};
 pub use nodes::{NodeRole, NodeState, NodeStatus};
 pub use readiness::{NotReadyReason, Readiness, Writes};
@@ -69,6 +69,10 @@ pub struct ClusterStatus {
     /// Master keys that processes have or that seal secrets, newest first.
     #[serde(default)]
     pub master_keys: Vec<MasterKeyStatus>,
+    /// Certificates between the roles, one for each running process; `None` for a single server, and while not all
+    /// processes are known.
+    #[serde(default)]
+    pub certificates: Option<Vec<CertificateStatus>>,
     /// Encryption of new objects; `None` if no gateway runs, or if the root group is unreachable.
     #[serde(default)]
     pub encryption: Option<EncryptionStatus>,

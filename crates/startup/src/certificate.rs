@@ -66,6 +66,7 @@ pub fn reported(setting: &str, validity: Validity) -> ReportedCertificate {
         setting: setting.to_owned(),
         not_before: validity.not_before.as_secs(),
         not_after: validity.not_after.as_secs(),
+        id: 0,
     }
 }
 

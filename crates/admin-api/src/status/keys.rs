@@ -1,8 +1,9 @@
-//! Use of the master keys, and the encryption of new objects.
+//! Use of the master keys and certificates, and the encryption of new objects.
 
 use cairn_crypto::KeyId;
 use serde::{Deserialize, Serialize};
 
+use super::NodeRole;
 use crate::json;
 
 /// Encryption of new objects for which neither the request nor the bucket calls for it.
@@ -40,4 +41,22 @@ pub enum MasterKeyState {
     Unused,
     /// The key seals secrets, but no running process has it.
     Missing,
+}
+
+/// Certificate that a running process shows to the other roles.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CertificateStatus {
+    /// Name of the process.
+    pub process: String,
+    /// Role of the process.
+    pub role: NodeRole,
+    /// Hash of the loaded certificate and trusted CAs; `None` without TLS, and for an earlier release.
+    pub id: Option<String>,
+}
+
+impl CertificateStatus {
+    /// Returns a hash in the form of the field `id`: 16 hexadecimal digits.
+    pub fn id_text(id: u64) -> String {
+        format!("{id:016x}")
+    }
 }

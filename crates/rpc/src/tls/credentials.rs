@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use sha2::{Digest, Sha256};
 use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -18,6 +19,7 @@ use super::{Holder, HolderError};
 
 /// Certificate, key and trusted CAs of a process.
 pub struct Credentials {
+    id: u64,
     holder: Holder,
     validity: Validity,
     pub(super) verifier: Arc<Verifier>,
@@ -113,12 +115,18 @@ impl Credentials {
         client.alpn_protocols = vec![b"h2".to_vec()];
         server.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Self {
+            id: id_of(ca, certificate),
             holder,
             validity,
             verifier,
             client: Arc::new(client),
             server: Arc::new(server),
         })
+    }
+
+    /// Returns a hash of the files with the CAs and the certificate, which shows whether a process has loaded them.
+    pub const fn id(&self) -> u64 {
+        self.id
     }
 
     /// Returns the process or processes that the certificate is for.
@@ -179,6 +187,12 @@ impl From<rustls::Error> for CredentialsError {
             _ => Self::Invalid(error),
         }
     }
+}
+
+fn id_of(ca: &[u8], certificate: &[u8]) -> u64 {
+    let hash = Sha256::new().chain_update(ca).chain_update(certificate);
+    let bytes = hash.finalize().into_iter().take(8);
+    bytes.fold(0, |id, byte| (id << 8) | u64::from(byte))
 }
 
 /// Returns the algorithms. AES-128-GCM comes first, because it is the fastest on processors with AES

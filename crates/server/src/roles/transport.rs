@@ -4,10 +4,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
+use cairn_cluster_client::reports::ReportedCertificate;
 use cairn_config::{Config, Role};
 use cairn_rpc::identity;
 use cairn_rpc::socket::{self, Dialer, Incoming};
-use cairn_rpc::tls::{Credentials, Tls, Validity};
+use cairn_rpc::tls::{Credentials, Tls};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, SystemClock, Tasks};
@@ -109,11 +110,15 @@ async fn load_tls(
     tracing::info!(certificate = %first.holder(), "connections between roles use mutual TLS");
     let expiry = metrics.gauge("cairn_rpc_certificate_expiry_time_seconds", &[]);
     let results = checks.clone();
-    let publish = move |validity: Validity| {
+    let publish = move |loaded: &Credentials| {
+        let validity = loaded.validity();
         expiry.set(gauge_value(validity.not_after.as_secs()));
-        results.set_certificate(certificate::reported(SETTING, validity));
+        results.set_certificate(ReportedCertificate {
+            id: loaded.id(),
+            ..certificate::reported(SETTING, validity)
+        });
     };
-    publish(first.validity());
+    publish(&first);
     let cluster = first.holder().cluster().to_owned();
     let tls = Tls::new(first);
     let in_use = tls.clone();
@@ -124,9 +129,8 @@ async fn load_tls(
             holder.cluster() == cluster,
             "the certificate is for {holder}, but this process belongs to cluster {cluster}"
         );
-        let validity = renewed.validity();
         in_use.replace(renewed);
-        publish(validity);
+        publish(&in_use.credentials());
         Ok(())
     });
     tasks.spawn("warn of expiry", warn_of_expiry(tls.clone()));

@@ -89,6 +89,7 @@ impl Inspector {
             gateways: processes::list::gateways(list),
             format: active_format.map(|active| processes::format::status(active, list)),
             master_keys,
+            certificates: processes::reported::certificates(list),
             encryption: None,
             disks: storage.disks,
             meta_disks: report.disks(),

@@ -1,7 +1,7 @@
 //! Findings that processes report about themselves: obstacles to a restart, and certificates that end. Does no I/O.
 
 use cairn_admin_api::printable;
-use cairn_admin_api::status::{Finding, FindingKind, Subject};
+use cairn_admin_api::status::{CertificateStatus, Finding, FindingKind, NodeRole, Subject};
 use cairn_admin_api::units::{Seconds, Time};
 use cairn_cluster_client::reports::{ProcessList, ProcessReport, ReportedCertificate, Role};
 use cairn_types::time::Timestamp;
@@ -48,6 +48,25 @@ pub(crate) fn check(
         }
     }
     findings
+}
+
+/// Returns the certificate that each running process shows to the other roles; `None` unless all processes are known.
+pub(crate) fn certificates(list: Option<&ProcessList>) -> Option<Vec<CertificateStatus>> {
+    let processes = list.filter(|list| list.is_complete)?.processes.iter();
+    let statuses = processes.map(|process| {
+        let mut reported = process.report.iter().flat_map(|report| &report.certificates);
+        let between_roles = reported.find(|certificate| certificate.id != 0);
+        CertificateStatus {
+            process: process.name(),
+            role: match process.role {
+                Role::Gateway => NodeRole::Gateway,
+                Role::Meta => NodeRole::Meta,
+                Role::Storage => NodeRole::Storage,
+            },
+            id: between_roles.map(|certificate| CertificateStatus::id_text(certificate.id)),
+        }
+    });
+    Some(statuses.collect())
 }
 
 /// Returns a warning for the last 30 days of a certificate, and a problem for the last 7. For a short lifetime, the
@@ -102,7 +121,7 @@ impl CheckedProcess<'_> {
         let name = &self.report.name;
         match self.role {
             Some(role) if setting == ROLE_CERTIFICATE => format!(
-                "run `cairn-cluster renew DIRECTORY`, or install the files of \
+                "run `cairn admin rotate certificates` on your computer, or install the files of \
                  `cairn admin ca issue --directory CA_DIRECTORY --role {} --node {name}`",
                 role.name()
             ),
@@ -149,6 +168,7 @@ mod tests {
                 setting: ROLE_CERTIFICATE.to_owned(),
                 not_before: not_after - lifetime_days * DAY_SECONDS,
                 not_after,
+                id: 0,
             }],
             ..ProcessReport::default()
         }
