@@ -447,6 +447,13 @@ pub(crate) enum AdminCommand {
     ///
     /// Needs no server.
     Ca(crate::ca::Arguments),
+    /// Replace the master key, the root keys, the certificates or their CA.
+    ///
+    /// For one server, run the command on its machine, as root or as the user of the server. For a cluster, run it on
+    /// your own computer: with --cluster it logs in to the machines with SSH, and with --kubernetes it uses kubectl.
+    ///
+    /// The command waits until all processes use the new keys. If it is interrupted, repeat it: it resumes.
+    Rotate(operator::rotate::RotateArguments),
     /// Give a person access to a bucket or a folder.
     ///
     /// Creates the IAM user if necessary, and prints a card with the endpoint, new keys and client settings.

@@ -1,8 +1,9 @@
 //! `cairn admin ca`: a certificate authority in a directory, for TLS between roles. Needs no server.
 
-mod authority;
-mod files;
+pub(crate) mod authority;
+pub(crate) mod files;
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -14,6 +15,9 @@ use clap::{Args, Subcommand, ValueEnum, value_parser};
 use serde::Serialize;
 
 use authority::Authority;
+
+/// Default lifetime of a CA.
+pub(crate) const AUTHORITY_DAYS: u64 = 3_650;
 
 /// Arguments of `cairn admin ca`.
 #[derive(Debug, Args)]
@@ -36,7 +40,7 @@ enum CaCommand {
         #[arg(long, value_name = "CLUSTER")]
         name: Option<String>,
         /// Lifetime of the CA
-        #[arg(long, value_name = "N", default_value_t = 3_650, value_parser = value_parser!(u64).range(1..=36_500))]
+        #[arg(long, value_name = "N", default_value_t = AUTHORITY_DAYS, value_parser = value_parser!(u64).range(1..=36_500))]
         days: u64,
     },
     /// Issue or renew the certificate of a process
@@ -87,8 +91,7 @@ struct IssueReport {
 
 /// Runs `cairn admin ca`, and prints its result. Blocks.
 pub(crate) fn run(arguments: &Arguments, is_json: bool) -> Result<()> {
-    let now = Duration::from_secs(SystemClock::shared().now().as_millis() / 1_000);
-    let period = |days: u64| now..now + Duration::from_hours(24 * days);
+    let now = now();
     match &arguments.command {
         CaCommand::Init {
             directory,
@@ -143,6 +146,17 @@ pub(crate) fn run(arguments: &Arguments, is_json: bool) -> Result<()> {
             print(is_json, &report)
         }
     }
+}
+
+/// Returns the whole seconds since 1970.
+pub(crate) fn now() -> Duration {
+    Duration::from_secs(SystemClock::shared().now().as_secs())
+}
+
+/// Returns a lifetime that begins now.
+pub(crate) fn period(days: u64) -> Range<Duration> {
+    let now = now();
+    now..now + Duration::from_hours(24 * days)
 }
 
 impl From<RoleName> for Role {

@@ -23,7 +23,7 @@ const EXAMPLE_LEN_MAX: usize = 78;
 const GROUPS: &[(&str, &[&str])] = &[
     ("Everyday commands", &["status", "watch", "bucket", "grant", "revoke", "access", "user", "capacity"]),
     ("Load, slow requests and logs", &["top", "requests", "trace", "activity", "log-level"]),
-    ("Access", &["explain", "iam", "account", "provision"]),
+    ("Access", &["explain", "iam", "account", "provision", "rotate"]),
     ("Objects", &["key", "storage-class", "convert", "events", "replication", "import", "rewind"]),
     ("Disks and nodes", &[
         "disks", "nodes", "add-disk", "replace-disk", "drain", "remove-disk", "add-node", "remove-node",

@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use cairn_admin_api::peer::Signer;
@@ -64,6 +64,11 @@ impl LocalServer {
     /// Returns the address at which this machine reaches the console.
     pub(crate) fn console(&self) -> SocketAddr {
         local_address(self.config.console.address)
+    }
+
+    /// Returns the files that may have the root keys.
+    pub(crate) fn root_key_files(&self) -> Vec<PathBuf> {
+        RootCredentials::local_files(&self.config)
     }
 
     /// Returns the root keys to try, and whether they are guesses because none is configured. Blocks.

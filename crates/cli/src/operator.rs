@@ -33,6 +33,7 @@ mod reports;
 pub(crate) mod requests;
 mod restore;
 pub(crate) mod rewind;
+pub(crate) mod rotate;
 pub(crate) mod scrub;
 mod status;
 mod steps;
@@ -192,6 +193,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::Promote { dry_run } => history::promote(&cli()?, *dry_run)?,
         AdminCommand::AcceptPlace { place } => history::accept_place(&cli()?, place)?,
         AdminCommand::Ca(arguments) => ca::run(arguments, json)?,
+        AdminCommand::Rotate(rotation) => return rotate::run(&arguments.target, json, rotation),
         AdminCommand::Grant(grant) => grants::grant(&cli()?, grant)?,
         AdminCommand::Revoke(revoke) => grants::revoke(&cli()?, revoke)?,
         AdminCommand::Access(access) => grants::list(&cli()?, access)?,

@@ -76,13 +76,18 @@ impl RootCredentials {
 
     /// Returns the pairs that servers of this machine keep in files, as far as this user can read them. Blocks.
     pub fn in_local_files(config: &Config) -> Vec<Self> {
-        let generated = config
-            .state_directory()
-            .map(|state| state.join(GENERATED_FILE));
-        let files = generated.into_iter().chain([PACKAGE_FILE.into()]);
+        let files = Self::local_files(config).into_iter();
         files
             .filter_map(|file| read_pair_file(&file).ok())
             .collect()
+    }
+
+    /// Returns the files in which servers of this machine may keep their pairs.
+    pub fn local_files(config: &Config) -> Vec<PathBuf> {
+        let generated = config
+            .state_directory()
+            .map(|state| state.join(GENERATED_FILE));
+        generated.into_iter().chain([PACKAGE_FILE.into()]).collect()
     }
 
     /// Returns the name of the alias that set the secret key, or `None` if no alias set it.

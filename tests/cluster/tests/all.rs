@@ -54,6 +54,7 @@ mod rejoin;
 mod replaced;
 mod request_trace;
 mod restore;
+mod rotation;
 mod script;
 mod shrinking;
 mod stale_reads;

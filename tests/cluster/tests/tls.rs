@@ -125,7 +125,7 @@ fn certificates_and_their_ca_are_exchanged_under_load_without_a_failed_request()
     let gateway = cluster.description().process("gateway-1").clone();
     assert_eq!(gateway.scrape().unwrap().count(EXPIRY, &[]), expiry);
 
-    // The steps of docs/operate/certificates.md: trust both CAs, move to the new one, and drop the old one.
+    // The rounds of a new CA: trust both CAs, move to the new one, and drop the old one.
     let name = ca(&old, &["init"])["cluster"].take();
     ca(&new, &["init", "--name", name.as_str().unwrap()]);
     let [old_ca, new_ca] = [&old, &new].map(|ca| fs::read_to_string(ca.join("ca.crt")).unwrap());

@@ -15,6 +15,7 @@ mod media;
 mod modes;
 mod mounts;
 mod ordinary_bucket;
+mod rotation;
 mod sleep;
 mod two_histories;
 mod upkeep;

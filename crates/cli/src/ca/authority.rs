@@ -26,13 +26,23 @@ const FILE_LEN_MAX: u64 = 1024 * 1024;
 /// Beginning of the URI by which the certificate of a CA names its cluster.
 const SCHEME: &str = "cairn://";
 
+/// Last line of a certificate in PEM.
+const PEM_END: &str = "-----END CERTIFICATE-----";
+
 /// CA that can issue certificates.
-pub(super) struct Authority {
-    pub(super) cluster: String,
-    pub(super) expiry: Duration,
+pub(crate) struct Authority {
+    pub(crate) cluster: String,
+    pub(crate) expiry: Duration,
     issuer: Issuer<'static, KeyPair>,
     /// Content of `ca.crt`. While a CA is being replaced, it has the certificates of both.
-    trusted: String,
+    pub(crate) trusted: String,
+}
+
+/// New certificate of a process with its private key, both in PEM.
+pub(crate) struct IssuedCertificate {
+    pub(crate) certificate: String,
+    pub(crate) key: String,
+    pub(crate) expiry: Duration,
 }
 
 impl Authority {
@@ -47,19 +57,13 @@ impl Authority {
     pub(super) fn create(directory: &Path, cluster: &str, period: Range<Duration>) -> Result<()> {
         Holder::check_cluster(cluster)?;
         if !directory.join(CA_KEY).exists() {
-            let key = KeyPair::generate()?;
-            files::write(directory, CA_KEY, SECRET, &key.serialize_pem())?;
+            files::write(directory, CA_KEY, SECRET, &generate_key()?)?;
         }
-        // The random part distinguishes two CAs of the same cluster.
-        let subject = format!("Cairn CA {:08x}", random::u32());
-        let mut params = params(&subject, &format!("{SCHEME}{cluster}"), period)?;
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let certificate = params.self_signed(&read_key(directory)?)?;
-        files::write(directory, CA_CERTIFICATE, PUBLIC, &certificate.pem())
+        let certificate = self_signed(&read_key(directory)?, cluster, period)?;
+        files::write(directory, CA_CERTIFICATE, PUBLIC, &certificate)
     }
 
-    /// Reads the CA in a directory. Of several certificates, the one that belongs to the key is used. Blocks.
+    /// Reads the CA in a directory, unless it has expired. Blocks.
     pub(super) fn open(directory: &Path, now: Duration) -> Result<Self> {
         let path = directory.join(CA_CERTIFICATE);
         ensure!(
@@ -68,8 +72,18 @@ impl Authority {
             path.display()
         );
         let trusted = read(&path)?;
-        let key = read_key(directory)?;
-        let path = path.display();
+        let path = path.display().to_string();
+        let authority = Self::new(trusted, read_key(directory)?, &path)?;
+        ensure!(
+            authority.expiry > now,
+            "the CA in {path} has expired: create a new one in another directory, with --name {}",
+            authority.cluster
+        );
+        Ok(authority)
+    }
+
+    /// Finds the CA of `key` among the certificates `trusted`. `path` names their file in errors.
+    pub(crate) fn new(trusted: String, key: KeyPair, path: &str) -> Result<Self> {
         let certificates: Vec<_> = CertificateDer::pem_slice_iter(trusted.as_bytes())
             .collect::<Result<_, _>>()
             .ok()
@@ -79,14 +93,9 @@ impl Authority {
         let cluster = cluster_of(own).with_context(|| {
             format!("{path} names no cluster: use a CA that `cairn admin ca init` has created")
         })?;
-        let expiry = Validity::of(own).map_or(Duration::ZERO, |validity| validity.not_after);
-        ensure!(
-            expiry > now,
-            "the CA in {path} has expired: create a new one in another directory, with --name {cluster}"
-        );
         Ok(Self {
             cluster,
-            expiry,
+            expiry: Validity::of(own).map_or(Duration::ZERO, |validity| validity.not_after),
             issuer: Issuer::from_ca_cert_der(own, key)?,
             trusted,
         })
@@ -99,6 +108,19 @@ impl Authority {
         period: Range<Duration>,
         out: &Path,
     ) -> Result<Duration> {
+        let issued = self.certify(holder, period)?;
+        files::write(out, CA_CERTIFICATE, PUBLIC, &self.trusted)?;
+        files::write(out, KEY, SECRET, &issued.key)?;
+        files::write(out, CERTIFICATE, PUBLIC, &issued.certificate)?;
+        Ok(issued.expiry)
+    }
+
+    /// Creates a key and its certificate, which ends with that of the CA at the latest.
+    pub(crate) fn certify(
+        &self,
+        holder: &Holder,
+        period: Range<Duration>,
+    ) -> Result<IssuedCertificate> {
         let expiry = period.end.min(self.expiry);
         let subject = format!("Cairn {}", holder.role().name());
         let mut params = params(&subject, &holder.to_string(), period.start..expiry)?;
@@ -110,12 +132,40 @@ impl Authority {
             ExtendedKeyUsagePurpose::ClientAuth,
         ];
         let key = KeyPair::generate()?;
-        let certificate = params.signed_by(&key, &self.issuer)?;
-        files::write(out, CA_CERTIFICATE, PUBLIC, &self.trusted)?;
-        files::write(out, KEY, SECRET, &key.serialize_pem())?;
-        files::write(out, CERTIFICATE, PUBLIC, &certificate.pem())?;
-        Ok(expiry)
+        Ok(IssuedCertificate {
+            certificate: params.signed_by(&key, &self.issuer)?.pem(),
+            key: key.serialize_pem(),
+            expiry,
+        })
     }
+}
+
+/// Returns a new private key in PEM.
+pub(crate) fn generate_key() -> Result<String> {
+    Ok(KeyPair::generate()?.serialize_pem())
+}
+
+/// Parses a private key. `path` names its file in errors.
+pub(crate) fn parse_key(pem: &str, path: &str) -> Result<KeyPair> {
+    KeyPair::from_pem(pem).with_context(|| format!("{path} is not a private key in PKCS #8"))
+}
+
+/// Returns the certificate of a new CA in PEM.
+pub(crate) fn self_signed(key: &KeyPair, cluster: &str, period: Range<Duration>) -> Result<String> {
+    // The random part distinguishes two CAs of the same cluster.
+    let subject = format!("Cairn CA {:08x}", random::u32());
+    let mut params = params(&subject, &format!("{SCHEME}{cluster}"), period)?;
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    Ok(params.self_signed(key)?.pem())
+}
+
+/// Returns the certificate of `key` from a PEM file with any number of certificates, as a file of its own.
+pub(crate) fn certificate_of(key: &KeyPair, trusted: &str) -> Option<String> {
+    let own = trusted.split_inclusive(PEM_END).find(|pem| {
+        CertificateDer::from_pem_slice(pem.as_bytes()).is_ok_and(|der| has_key(&der, key))
+    });
+    own.map(|pem| format!("{}\n", pem.trim()))
 }
 
 fn params(subject: &str, uri: &str, period: Range<Duration>) -> Result<CertificateParams> {
@@ -150,8 +200,7 @@ fn cluster_of(der: &[u8]) -> Option<String> {
 
 fn read_key(directory: &Path) -> Result<KeyPair> {
     let path = directory.join(CA_KEY);
-    KeyPair::from_pem(&read(&path)?)
-        .with_context(|| format!("{} is not a private key in PKCS #8", path.display()))
+    parse_key(&read(&path)?, &path.display().to_string())
 }
 
 fn read(path: &Path) -> Result<String> {

@@ -6,8 +6,8 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use cairn_runtime::atomic_file;
 
-pub(super) const CA_CERTIFICATE: &str = "ca.crt";
-pub(super) const CA_KEY: &str = "ca.key";
+pub(crate) const CA_CERTIFICATE: &str = "ca.crt";
+pub(crate) const CA_KEY: &str = "ca.key";
 pub(super) const CERTIFICATE: &str = "tls.crt";
 pub(super) const KEY: &str = "tls.key";
 

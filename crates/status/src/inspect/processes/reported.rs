@@ -54,7 +54,10 @@ pub(crate) fn check(
 pub(crate) fn certificates(list: Option<&ProcessList>) -> Option<Vec<CertificateStatus>> {
     let processes = list.filter(|list| list.is_complete)?.processes.iter();
     let statuses = processes.map(|process| {
-        let mut reported = process.report.iter().flat_map(|report| &report.certificates);
+        let mut reported = process
+            .report
+            .iter()
+            .flat_map(|report| &report.certificates);
         let between_roles = reported.find(|certificate| certificate.id != 0);
         CertificateStatus {
             process: process.name(),

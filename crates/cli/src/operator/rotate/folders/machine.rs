@@ -1,0 +1,150 @@
+//! Machine that `cairn-cluster` has set up, reached as root with SSH.
+
+use std::fmt::Write;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Context, Result, anyhow};
+
+use super::super::program;
+use super::Folder;
+
+/// Directory with the keys of a machine.
+const SETTINGS: &str = "/etc/cairn/cluster";
+
+/// Line with which the output of a script begins, because a login may print something before it.
+const OUTPUT_START: &str = "cairn-output";
+
+/// Exit code of `ssh` if it cannot log in, and of a script on a machine of another cluster.
+const EXIT_UNREACHABLE: i32 = 255;
+
+/// Directory with keys on a machine.
+#[derive(Clone)]
+pub(in super::super) struct Machine {
+    pub(in super::super) name: String,
+    /// Cluster's directory on this computer.
+    home: PathBuf,
+    /// Content of the file `id` there, which the machine must have too.
+    cluster_id: String,
+    directory: String,
+}
+
+impl Machine {
+    pub(in super::super) fn new(name: String, home: PathBuf, cluster_id: &str) -> Self {
+        Self {
+            name,
+            home,
+            cluster_id: cluster_id.trim().to_owned(),
+            directory: SETTINGS.to_owned(),
+        }
+    }
+
+    /// Returns a subdirectory.
+    pub(in super::super) fn below(&self, name: &str) -> Self {
+        Self {
+            directory: format!("{}/{name}", self.directory),
+            ..self.clone()
+        }
+    }
+
+    /// Runs shell commands until one fails, and returns their output. If the connection is lost, either none of them
+    /// runs, or they go on to their end.
+    pub(in super::super) fn run(&self, commands: &str) -> Result<String> {
+        let Self { name, home, .. } = self;
+        let id = quote(&self.cluster_id);
+        // The shell reads up to the closing brace before it runs anything.
+        let script = format!(
+            "{{\ntrap '' HUP PIPE\nset -e\numask 027\n\
+             [ \"$(cat {SETTINGS}/id)\" = {id} ] || {{ echo 'It is not in this cluster.' >&2; exit {EXIT_UNREACHABLE}; }}\n\
+             echo {OUTPUT_START}\n{commands}\n}}\n"
+        );
+        let mut ssh = Command::new("ssh");
+        ssh.args(["-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=20"]);
+        let output = program::attempt(ssh.arg(format!("root@{name}")).arg("sh"), &script)?;
+        match output.status.code() {
+            Some(0) => {
+                let text = String::from_utf8(output.stdout).ok().unwrap_or_default();
+                let parts = text.split_once(&format!("{OUTPUT_START}\n"));
+                let (_, own) = parts.with_context(|| format!("{name}: the output is invalid"))?;
+                Ok(own.to_owned())
+            }
+            Some(EXIT_UNREACHABLE) => Err(anyhow!(
+                "{name}: {} (repeat the command when the machine is back; if it is gone for good, delete {}/*/{name})",
+                program::failure(&output),
+                home.display()
+            )),
+            _ => Err(program::failure(&output).context(name.clone())),
+        }
+    }
+
+    /// Replaces a file between a stop and a start of the running roles. Their stop needs the old root keys, and
+    /// their start the new ones.
+    pub(in super::super) fn restart_with(&self, name: &str, content: &str) -> Result<()> {
+        let draft = self.draft(name, content);
+        let replace = self.replace(name);
+        let commands = format!(
+            r#"{draft}
+units=
+for unit in cairn-gateway cairn-storage cairn-meta; do
+    if systemctl --quiet is-active $unit; then units="$units $unit"; fi
+done
+if [ -n "$units" ]; then
+    trap 'systemctl start $units' EXIT
+    systemctl stop $units
+fi
+{replace}"#
+        );
+        self.run(&commands).map(drop)
+    }
+
+    /// Returns the commands that write `NAME.new`. The shell has `printf` built in, so no process shows the content.
+    fn draft(&self, name: &str, content: &str) -> String {
+        let draft = self.path(&format!("{name}.new"));
+        let content = quote(content);
+        format!("printf %s {content} >{draft}\nchgrp cairn {draft}\nsync {draft}")
+    }
+
+    /// Returns the commands that put `NAME.new` in place.
+    fn replace(&self, name: &str) -> String {
+        let path = self.path(name);
+        format!("mv {path}.new {path}\nsync {}", self.path("."))
+    }
+
+    fn path(&self, name: &str) -> String {
+        quote(&format!("{}/{name}", self.directory))
+    }
+}
+
+impl Folder for Machine {
+    fn describe(&self, name: &str) -> String {
+        format!("{}:{}/{name}", self.name, self.directory)
+    }
+
+    fn read(&self, name: &str) -> Result<Option<String>> {
+        let path = self.path(name);
+        let output = self.run(&format!("if [ -e {path} ]; then echo; cat {path}; fi"))?;
+        Ok(output.strip_prefix('\n').map(str::to_owned))
+    }
+
+    fn write(&self, files: &[(&str, &str)]) -> Result<()> {
+        let drafts = files
+            .iter()
+            .map(|(name, content)| self.draft(name, content));
+        let replacements = files.iter().map(|(name, _)| self.replace(name));
+        let mut commands = String::new();
+        for lines in drafts.chain(replacements) {
+            writeln!(commands, "{lines}")?;
+        }
+        self.run(&commands).map(drop)
+    }
+
+    fn remove(&self, name: &str) -> Result<()> {
+        let commands = format!("rm -f {}\nsync {}", self.path(name), self.path("."));
+        self.run(&commands).map(drop)
+    }
+}
+
+/// Returns any text as one word of a POSIX shell.
+fn quote(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
