@@ -16,7 +16,17 @@ from client import BUCKET, Client
 from local_cluster import LocalCluster
 from machine import TIMERS
 from paths import BINARY
-from play import AREAS, POLL_INTERVAL_SECONDS, RECOVERY_SECONDS, Claim, Mistake, Operator, Repertoire
+from play import (
+    AREAS,
+    MASTER_KEYS_MAX,
+    POLL_INTERVAL_SECONDS,
+    RECOVERY_SECONDS,
+    ROTATION_SECONDS,
+    Claim,
+    Mistake,
+    Operator,
+    Repertoire,
+)
 from remedies import has_findings
 from shell import Shell, quoted
 from status import Status
@@ -179,6 +189,24 @@ def restart_processes(operator: ClusterOperator) -> None:
     names = operator.random.sample(running, operator.random.choice((1, 2, len(running))))
     operator.halt(*names)
     operator.start(*names)
+
+
+@action(2, AREAS, when=lambda operator: len(operator.cluster.master_key.read_text().split()) <= MASTER_KEYS_MAX)
+def rotate_the_master_key(operator: ClusterOperator) -> None:
+    """May give up at the first wait, and restart a process, before the command is repeated."""
+    before = set(operator.cluster.master_key.read_text().split())
+    if operator.random.random() < 0.6:
+        operator.admin("rotate", "master-key", "--timeout", "0s")
+        name = operator.random.choice(operator.running())
+        operator.halt(name)
+        operator.start(name)
+    seconds = ROTATION_SECONDS if operator.mistakes else RECOVERY_SECONDS
+    result = operator.admin("rotate", "master-key", "--timeout", f"{seconds}s")
+    if result.returncode and not operator.mistakes:
+        raise Violation("recovery", f"the rotation does not end: {operator.status().field('master_keys')}")
+    stopped = [name for name in operator.down - operator.removed if name.startswith("meta")]
+    if stopped and before - set(operator.cluster.master_key.read_text().split()):
+        raise Violation("command", f"a master key was removed while {stopped[0]} is down")
 
 
 @action(4, AREAS, when=lambda operator: not operator.mistakes)

@@ -55,6 +55,8 @@ class Owner(Operator):
         self.provoked: set[str] = set()
         # The operator's safe copy of the key file.
         self.master_keys: list[str] = []
+        # Keys from before the last rotation, which an outdated disk may still have.
+        self.earlier_master_keys: set[str] = set()
         # Copy of the machine and of the backup from an earlier time.
         self.old_copy = shell.directory / "old"
         # True times at which the clock was set, with its offsets.

@@ -18,6 +18,10 @@ from violation import Violation
 NOTICE_SECONDS = 20
 # Time that a store has to become whole once no mistake is left.
 RECOVERY_SECONDS = 90
+# Time for which a rotation is awaited while other mistakes may hold it up.
+ROTATION_SECONDS = 20
+# Number of master keys in a file that leaves room for two more rotations.
+MASTER_KEYS_MAX = 14
 POLL_INTERVAL_SECONDS = 0.3
 KEYS = [f"file-{number}" for number in range(12)]
 # Within the metadata, a narrow blob, and a blob on all disks.

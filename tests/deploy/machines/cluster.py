@@ -48,6 +48,11 @@ class Cluster(MachineTest):
 
         block = "".join(guide.commands("Three machines"))
         cls.workstation.shell(f"cd cairn\n{guide.after_build(block, 'make package')}")
+        cls.connect()
+
+    @classmethod
+    def connect(cls) -> None:
+        """Creates a client of each of the three machines, with the root keys in the cluster's directory."""
         keys = cls.operate(". ~/my-cluster/root-keys.env; echo $CAIRN_ROOT_ACCESS_KEY $CAIRN_ROOT_SECRET_KEY").split()
         cls.s3 = [client(f"http://{machine.host.address}:9000", *keys) for machine in cls.three]
 
@@ -139,6 +144,60 @@ class Cluster(MachineTest):
                     lambda m=machine, old=expiry: min(certificate_expiry(m)) > max(old), "all roles have renewed"
                 )
                 self.assertEqual(process_ids(machine), ids)
+
+    def interrupt(self, command: str, message: str) -> None:
+        """Runs a command of the operator, and kills it as soon as it has printed a message."""
+        self.operate(f"""
+            : >~/output; {command} 2>>~/output &
+            until grep -q '{message}' ~/output; do kill -0 $!; sleep 0.05; done
+            kill -KILL $!
+        """)
+
+    def copies(self, name: str) -> set[str]:
+        """Returns the different contents that a file has in the cluster's directory and on the machines."""
+        on_machines = {machine.shell(f"cat /etc/cairn/cluster/{name}") for machine in self.three}
+        return on_machines | {self.operate(f"cat ~/my-cluster/{name.rpartition('/')[2]}")}
+
+    def test_05_master_key_and_authority_are_rotated_without_a_restart(self) -> None:
+        rotate = "cairn admin rotate master-key --cluster ~/my-cluster"
+        [old_key], [old_ca] = self.copies("master.key"), self.copies("meta/ca.crt")
+        ids = [process_ids(machine) for machine in self.three]
+        self.three[2].host.disconnect()
+        self.assertIn("when the machine is back", self.refusal(rotate))
+        self.three[2].host.connect()
+        self.three[2].shell("cairn-cluster wait")
+        self.assertEqual(self.copies("master.key"), {old_key})
+
+        with self.load(self.s3):
+            self.interrupt(rotate, "waiting")
+            saved = self.operate("cat ~/my-cluster/master.key.next")
+            self.operate(rotate)
+            [replace] = guide.commands("Replace the CA", "certificates.md")
+            self.interrupt(replace.strip(), "round 2")
+            self.operate(replace)
+            self.operate(*guide.commands("Renew a certificate", "certificates.md"))
+
+        self.assertEqual(self.copies("master.key"), {saved.removesuffix(old_key)})
+        [new_ca] = self.copies("meta/ca.crt") | self.copies("storage/ca.crt") | self.copies("gateway/ca.crt")
+        self.assertNotIn(old_ca, new_ca)
+        self.assertEqual([process_ids(machine) for machine in self.three], ids)
+        self.assertEqual(self.three[0].shell("find /etc/cairn/cluster -perm /027 -o -name 'ca.key*'"), "")
+
+    def test_05_root_keys_are_rotated_one_machine_at_a_time(self) -> None:
+        rotate = "cairn admin rotate root-keys --cluster ~/my-cluster"
+        old_clients, content = self.s3, self.put("before-new-root-keys")
+
+        self.interrupt(rotate, "restarting cairn2")
+        first_ids = process_ids(self.three[0])
+        self.operate(rotate)
+
+        self.assertEqual(process_ids(self.three[0]), first_ids)
+        self.assertEqual(len(self.copies("root-keys.env")), 1)
+        self.connect()
+        for machine, old, new in zip(self.three, old_clients, self.s3, strict=True):
+            self.assert_stored(new, "before-new-root-keys", content)
+            self.assertRaisesRegex(old.exceptions.ClientError, "InvalidAccessKeyId", old.list_buckets)
+            self.assertIn("the process can be stopped", machine.shell("journalctl --unit cairn-meta --output cat"))
 
     def test_06_upgrade_of_the_package_restarts_nothing(self) -> None:
         machine = self.three[0]

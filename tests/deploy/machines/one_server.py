@@ -122,6 +122,15 @@ class OneServer(MachineTest):
         self.server.shell(f"systemctl start cairn; {WAIT}")
         self.assert_photo()
 
+    def test_5_then_keys_are_rotated(self):
+        keys = "cat /etc/cairn/root-keys.env; head -n 1 /var/lib/cairn-state/master.key"
+        before = set(self.server.shell(keys).split())
+        self.follow("master-key.md", "rotate master-key", "rotate root-keys")
+        self.assertFalse(before & set(self.server.shell(keys).split()))
+        self.assertEqual(self.server.shell("stat -c %U:%a /var/lib/cairn-state/master.key"), "cairn:600\n")
+        self.server.shell(WAIT)
+        self.assert_photo()
+
     def test_6_card_works_over_https(self):
         files = self.server.root / "etc/cairn"
         names = ["-subj", "/CN=cairn1", "-addext", "subjectAltName=DNS:localhost,DNS:cairn1,IP:127.0.0.1"]

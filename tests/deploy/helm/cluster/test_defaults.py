@@ -147,27 +147,30 @@ class Defaults(ReleaseTest):
         load.assert_nothing_lost()
         self.assertEqual(self.release.processes(), processes)
 
-    def test_master_key_rotates_as_documented(self) -> None:
-        def key_states() -> list[str]:
-            return [key["state"] for key in self.release.status().get("master_keys", [])]
+    def test_keys_and_certificates_rotate_as_documented_and_outlast_an_upgrade(self) -> None:
+        def keys() -> set[str]:
+            secrets = {"cairn-master-key": "master.key", "cairn-root": "secret-key", "cairn-ca": "ca.crt"}
+            return {self.release.secret(name)[entry] for name, entry in secrets.items()}
 
         user = json.loads(run(*self.release.admin_command("user", "add", "sealed", "--json")))
-        s3 = self.release.s3(user["access_key"], user["secret_key"])
+        s3, old_root = self.release.s3(user["access_key"], user["secret_key"]), self.release.s3()
         store(s3, "rotation")
-        old_key = self.release.secret("cairn-master-key")["master.key"]
-        umask, function, *add_new_key, _, remove_old_key = documented("Rotate the master key")
+        before = keys()
 
         with Load(s3, "rotation", clients=2, pause_seconds=0.1) as load:
-            self.release.shell(umask, function, *add_new_key)
-            wait_until(lambda: key_states() == ["current", "unused"], "the old key is unused")
-            self.release.shell(function, remove_old_key)
-            wait_until(lambda: key_states() == ["current"], "no process has the old key")
+            for command in documented("Rotate keys and certificates"):
+                self.release.shell(f"{command} --timeout 0s || [ $? -eq 2 ]", f"{command} --timeout 10m")
 
         load.assert_nothing_failed()
-        self.assertNotIn(old_key, self.release.secret("cairn-master-key")["master.key"])
-        # New gateways have never seen the old key.
-        self.release.kubectl("delete", "pods", "--selector=app.kubernetes.io/component=gateway")
+        load.assert_nothing_lost()
         self.release.wait_for_pods()
+        self.assertFalse(keys() & before)
+        self.assertEqual(set(self.release.secret("cairn-ca")), {"ca.crt", "ca.key"})
+        self.assertEqual(buckets(old_root), set())
+        self.release.s3().list_buckets()
+        rotated = self.release.lasting_state(), self.release.processes()
+        self.release.upgrade()
+        self.assertEqual((self.release.lasting_state(), self.release.processes()), rotated)
         assert_stored(s3, "rotation")
 
     def test_uninstall_keeps_the_data_for_the_next_installation(self) -> None:

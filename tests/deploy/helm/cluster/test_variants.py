@@ -63,6 +63,19 @@ class ExistingSecrets(ReleaseTest):
         names = self.release.kubectl("get", "secrets", "--selector=owner!=helm", "--output=name").split()
         self.assertEqual([name for name in names if not name.startswith("secret/own-")], [])
 
+    def test_rotation_refuses_what_another_tool_provides(self) -> None:
+        def refusal(rotated: str) -> str:
+            return self.release.shell(f"! cairn admin rotate {rotated} --kubernetes {NAME} 2>&1")
+
+        mark = "app.kubernetes.io/managed-by"
+        self.release.kubectl("label", "secret", "own-master-key", f"{mark}=Helm")
+        self.addCleanup(self.release.kubectl, "label", "secret", "own-master-key", f"{mark}-")
+        before = self.release.secret("own-master-key")
+
+        self.assertIn("would undo the rotation", refusal("master-key"))
+        self.assertIn("no built-in CA", refusal("authority"))
+        self.assertEqual(self.release.secret("own-master-key"), before)
+
     def test_lost_volumes_are_replaced_as_documented(self) -> None:
         def ids(status: Object) -> dict[str, int]:
             return {node["name"]: node["id"] for node in status["nodes"] if node["state"] == "up"}

@@ -48,7 +48,7 @@ impl Machine {
     }
 
     /// Runs shell commands until one fails, and returns their output. If the connection is lost, either none of them
-    /// runs, or they go on to their end.
+    /// runs, or they go on to their end, and the next commands wait for that.
     pub(in super::super) fn run(&self, commands: &str) -> Result<String> {
         let Self { name, home, .. } = self;
         let id = quote(&self.cluster_id);
@@ -56,7 +56,7 @@ impl Machine {
         let script = format!(
             "{{\ntrap '' HUP PIPE\nset -e\numask 027\n\
              [ \"$(cat {SETTINGS}/id)\" = {id} ] || {{ echo 'It is not in this cluster.' >&2; exit {EXIT_UNREACHABLE}; }}\n\
-             echo {OUTPUT_START}\n{commands}\n}}\n"
+             exec 9<{SETTINGS}/id\nflock 9\necho {OUTPUT_START}\n{commands}\n}}\n"
         );
         let mut ssh = Command::new("ssh");
         ssh.args(["-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=20"]);
