@@ -27,6 +27,7 @@ fn old_master_key_stays_until_a_stopped_node_is_back() {
     let cluster = start_cluster("rotate-master-key", &SIZE);
     let old_key = read(&cluster, "master.key");
     cluster.control("stop", &["meta-3"]);
+    cluster.wait_until_writable();
     let traffic = Traffic::start(&runtime, &cluster, &mut rng, 2, DEFAULT_MIX);
     traffic.wait_for_operations(10);
 

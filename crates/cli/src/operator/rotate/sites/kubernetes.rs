@@ -222,7 +222,7 @@ impl Workload {
         value.with_context(|| format!("{} does not set {name} as the chart does", self.reference()))
     }
 
-    /// Whether exactly the wanted pods run, and all are ready and have the newest template.
+    /// Whether the number of pods is as specified, and all are ready and have the newest template.
     fn is_rolled_out(&self) -> bool {
         let number = |pointer: &str| self.0.pointer(pointer).and_then(Value::as_u64).unwrap_or(0);
         let counts = [
