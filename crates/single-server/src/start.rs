@@ -121,7 +121,7 @@ async fn serve_until_stopped(
         context.tasks.clone(),
     )?;
     // The ports are bound before any file is created, so that no files are left behind if a port is in use.
-    let main_port = ReservedPort::main(&plan.config)?;
+    let main_port = ReservedPort::main(&plan)?;
     let extra_ports = ReservedPort::extra(&plan.config)?;
     let frontend = Frontend::open_console(&plan.config, main_port.address, audit, context).await?;
     let tls = certificate::load(&plan.config.s3, context, &plan.checks, &frontend.s3_tasks).await?;

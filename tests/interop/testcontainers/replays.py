@@ -194,7 +194,7 @@ CURL_MINIO_IS_LIVE = "curl -f http://localhost:9000/minio/health/live"
 
 REPLAYS = {
     # The `s3` provider of django-testcontainers-plus does not wait. It relies on the retries of boto3. The replay allows
-    # more than the default five attempts, because their random delays can be too short for a busy test machine.
+    # more attempts than boto3's default, because it sends the first one sooner than the provider does.
     "django-rustfs": Replay(
         command="/data",
         environment=RUSTFS_VARIABLES | {"RUSTFS_CONSOLE_ENABLE": "true"},

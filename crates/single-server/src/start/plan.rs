@@ -27,7 +27,7 @@ pub(super) struct Plan {
     pub(super) checks: SelfChecks,
     /// Memory that holds the object data, if the server runs with `--in-memory`.
     pub(super) memory: Option<Memory>,
-    /// Whether the banner needs the line that callers of `RustFS` wait for.
+    /// Whether the caller expects `RustFS`, with its banner and a port that opens at once.
     pub(super) expects_rustfs: bool,
     /// Name of a cluster key that is created if it is missing.
     pub(super) kms_key: Option<String>,

@@ -14,9 +14,10 @@ use cairn_runtime::net::{LISTEN_BACKLOG, TcpListener};
 use cairn_startup::system::sockets::cannot_listen;
 use tokio::net::TcpSocket;
 
+use super::plan::Plan;
 use super::small_machine;
 
-/// Socket that is bound to its address, but still refuses connections.
+/// Socket that is bound to its address, but accepts no connections yet.
 pub(super) struct ReservedPort {
     socket: TcpSocket,
     /// Bound address. It has the selected port if the configured port was 0.
@@ -28,8 +29,13 @@ pub(super) struct ReservedPort {
 
 impl ReservedPort {
     /// Reserves `s3.address`.
-    pub(super) fn main(config: &Config) -> Result<Self> {
-        Self::new(config.s3.address, "--address, --port or s3.address")
+    pub(super) fn main(plan: &Plan) -> Result<Self> {
+        let port = Self::new(plan.config.s3.address, "--address, --port or s3.address")?;
+        if plan.expects_rustfs {
+            // Django's provider for RustFS does not wait, and boto3 gives up on a closed port within 150 ms.
+            port.queue_connections()?;
+        }
+        Ok(port)
     }
 
     /// Reserves the ports in `dev.extra_ports`, and `active_storage.address`.
@@ -51,21 +57,28 @@ impl ReservedPort {
             .collect()
     }
 
+    /// Lets connections wait until the server accepts them, instead of refusing them.
+    fn queue_connections(&self) -> Result<()> {
+        let queued = self
+            .prepare()
+            .and_then(|()| Ok(rustix::net::listen(&self.socket, LISTEN_BACKLOG.into())?));
+        queued.map_err(|error| cannot_listen(error, &self.address.to_string(), self.setting))
+    }
+
     /// Starts to accept connections.
     pub(super) fn listen(self) -> Result<TcpListener> {
-        let Self {
-            socket,
-            address,
-            setting,
-            ..
-        } = self;
-        // Accepted connections inherit this option, which allows the next start to bind the port at once.
-        let listening = socket
-            .set_reuseaddr(true)
-            .and_then(|()| small_machine::limit_buffers(&socket))
-            .and_then(|()| socket.listen(LISTEN_BACKLOG.into()))
+        let listening = self
+            .prepare()
+            .and_then(|()| self.socket.listen(LISTEN_BACKLOG.into()))
             .map(TcpListener::from);
-        listening.map_err(|error| cannot_listen(error, &address.to_string(), setting))
+        listening.map_err(|error| cannot_listen(error, &self.address.to_string(), self.setting))
+    }
+
+    /// Sets the options that connections inherit.
+    fn prepare(&self) -> io::Result<()> {
+        // This allows the next start to bind the port at once.
+        self.socket.set_reuseaddr(true)?;
+        small_machine::limit_buffers(&self.socket)
     }
 
     fn new(address: SocketAddr, setting: &'static str) -> Result<Self> {

@@ -37,6 +37,16 @@ fn line_in(file: &Path) -> String {
     wait::poll(TIMEOUT, read).unwrap()
 }
 
+/// Starts a server that has reserved its ports, and never opens its store: it reads its master key from a named pipe.
+fn start_and_block(options: &Options) -> Server {
+    fs::create_dir(&options.disks[0]).unwrap();
+    let pipe = options.disks[0].join("master.key");
+    rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, rustix::fs::Mode::RWXU).unwrap();
+    let server = Server::spawn(options).unwrap();
+    assert!(wait::until(TIMEOUT, || TcpStream::connect(options.console).is_ok()));
+    server
+}
+
 #[test]
 fn buckets_and_users_exist_as_soon_as_the_port_is_open() {
     let file = "users:\n  - {id: zoe, access_key: ZOE, secret_key: canary-0123}\nbuckets:\n  - name: from-file\n";
@@ -76,14 +86,17 @@ fn port_refuses_connections_while_the_store_is_opened() {
     let earlier = std::net::TcpListener::bind(options.s3).unwrap();
     let client = TcpStream::connect(options.s3).unwrap();
     drop((earlier.accept().unwrap(), client, earlier));
-    // The server blocks when it reads its master key from this named pipe, after it has reserved its ports.
-    fs::create_dir(&options.disks[0]).unwrap();
-    let pipe = options.disks[0].join("master.key");
-    rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, rustix::fs::Mode::RWXU).unwrap();
-    let _server = Server::spawn(&options).unwrap();
-    assert!(wait::until(TIMEOUT, || TcpStream::connect(options.console).is_ok()));
+    let _server = start_and_block(&options);
     assert!(TcpStream::connect(options.s3).is_err());
     assert!(std::net::TcpListener::bind(options.s3).is_err());
+}
+
+#[test]
+fn caller_of_rustfs_can_connect_while_the_store_is_opened() {
+    let (_scratch, options) = one_disk();
+    let options = with_variables(options, &[("RUSTFS_REGION", "us-east-1")]);
+    let _server = start_and_block(&options);
+    TcpStream::connect(options.s3).unwrap();
 }
 
 #[test]
