@@ -17,20 +17,29 @@ pub(super) async fn of_listener(listener: SocketAddr, peers: &[String]) -> Socke
     if !listener.ip().is_unspecified() {
         return listener;
     }
+    let mut found = None;
     let search = async {
         let mut lookups: FuturesUnordered<_> = peers.iter().map(lookup_host).collect();
         while let Some(resolved) = lookups.next().await {
             // A listener on `[::]` accepts both versions of IP.
             let is_accepted = |peer: &SocketAddr| peer.is_ipv4() || listener.is_ipv6();
-            let mut resolved = resolved.into_iter().flatten().filter(is_accepted);
-            if let Some(source) = resolved.find_map(|peer| source_towards(peer).ok()) {
-                return SocketAddr::new(source, listener.port());
+            let resolved = resolved.into_iter().flatten().filter(is_accepted);
+            let sources = resolved.filter_map(|peer| source_towards(peer).ok());
+            found = choose(found.into_iter().chain(sources));
+            if found.is_some_and(|source| !source.is_loopback()) {
+                break;
             }
         }
-        listener
     };
-    let found = tokio::time::timeout(LOOKUP_TIMEOUT, search).await;
-    found.unwrap_or(listener)
+    // After the timeout, the best address so far counts.
+    let _ = tokio::time::timeout(LOOKUP_TIMEOUT, search).await;
+    found.map_or(listener, |source| SocketAddr::new(source, listener.port()))
+}
+
+/// Returns the first address that other machines can reach, or else the first of all. Debian resolves a machine's own
+/// name to a loopback address, and the machine may be among the peers.
+fn choose(sources: impl Iterator<Item = IpAddr>) -> Option<IpAddr> {
+    sources.min_by_key(IpAddr::is_loopback)
 }
 
 /// Returns the source address of the route to `peer`. Connecting a UDP socket only selects the route.
@@ -47,6 +56,14 @@ fn source_towards(peer: SocketAddr) -> io::Result<IpAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn loopback_address_is_chosen_only_for_lack_of_another() {
+        let [own, other]: [IpAddr; 2] =
+            ["127.0.0.1", "192.0.2.1"].map(|text| text.parse().unwrap());
+        assert_eq!(choose([own, other, own].into_iter()), Some(other));
+        assert_eq!(choose([own].into_iter()), Some(own));
+    }
 
     #[tokio::test]
     async fn listener_on_all_interfaces_gets_the_address_that_reaches_a_peer() {
