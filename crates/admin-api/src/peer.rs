@@ -301,7 +301,7 @@ async fn within<T>(
     tokio::time::timeout(timeout, exchange)
         .await
         .map_err(|_| unreachable(NO_RESPONSE.to_owned()))?
-        .map_err(|error| unreachable(error.to_string()))
+        .map_err(|error| unreachable(console.describe(&error)))
 }
 
 fn refused(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> CommandError {

@@ -20,6 +20,7 @@ use cairn_admin_api::ErrorCode;
 use cairn_admin_api::bodies::{ErrorResponse, json_of};
 use cairn_admin_api::peer::gzip;
 use cairn_admin_api::status::{NotReadyReason, Readiness};
+use cairn_rpc::tls::Tls;
 use cairn_runtime::{Metrics, Tasks};
 use cairn_types::console_paths::{CONTROLS_PREFIX, HEALTH_ALIASES};
 use cairn_types::mode::Mode;
@@ -39,7 +40,7 @@ use messages::{
 };
 pub use metrics_access::MetricsAccess;
 use pages::MountedPages;
-pub use pages::{PageBody, Pages, Peer, Transport, page_body};
+pub use pages::{Handshake, PageBody, Pages, Peer, Transport, page_body};
 use stop::{StopApi, StopControl};
 
 /// Maximum number of connections for metrics scrapers, health probes and operators.
@@ -72,6 +73,7 @@ pub struct AdminListener {
     controls: OnceLock<ControlHandler>,
     stop: OnceLock<StopApi>,
     pages: OnceLock<MountedPages>,
+    cluster_tls: OnceLock<Tls>,
     /// Slots for open traces.
     traces: Arc<Semaphore>,
 }
@@ -98,6 +100,7 @@ impl AdminListener {
             controls: OnceLock::new(),
             stop: OnceLock::new(),
             pages: OnceLock::new(),
+            cluster_tls: OnceLock::new(),
             traces: Arc::new(Semaphore::new(traces::TRACES_MAX)),
         }
     }
@@ -105,6 +108,11 @@ impl AdminListener {
     /// Restricts `/metrics`, which is public until then. Later calls have no effect.
     pub fn protect_metrics(&self, access: MetricsAccess) {
         self.metrics_access.get_or_init(|| access);
+    }
+
+    /// Accepts TLS with the certificate of this process in its cluster, besides plain HTTP. Later calls have no effect.
+    pub fn use_cluster_tls(&self, tls: Tls) {
+        self.cluster_tls.get_or_init(|| tls);
     }
 
     /// Enables the test controls of `cairn dev`, which return 503 until then. Later calls have no effect.

@@ -6,7 +6,7 @@ use arc_swap::ArcSwap;
 use cairn_runtime::net::TcpStream;
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::{StartHandshake, TlsAcceptor};
 use tokio_rustls::rustls::client::verify_server_name;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -98,16 +98,17 @@ impl Tls {
         self.current.store(other.current.into_inner());
     }
 
-    /// Performs the handshake for a port that serves only HTTP/1.1. Also returns the version of TLS.
+    /// Completes the handshake for a port that serves only HTTP/1.1. Also returns the version of TLS.
     ///
     /// # Errors
     /// The handshake or the connection fails.
     pub fn accept_http_1(
         &self,
-        stream: TcpStream,
+        handshake: StartHandshake<TcpStream>,
     ) -> BoxFuture<'_, std::io::Result<(TlsStream<TcpStream>, &'static str)>> {
         Box::pin(async move {
-            let stream = self.accept(stream, Protocols::Http1).await?;
+            let config = Arc::clone(&self.current.load().http_1);
+            let stream = handshake.into_stream(config).await?;
             let version = version(&stream);
             Ok((stream, version))
         })

@@ -10,6 +10,7 @@
 //!
 //! Neither side closes a connection, so calls in flight always finish.
 
+mod console;
 mod credentials;
 mod handshake;
 mod holder;
@@ -25,6 +26,7 @@ use arc_swap::ArcSwap;
 use cairn_types::id::NodeId;
 
 use crate::identity::Role;
+pub use console::ConsoleTrust;
 pub use credentials::{Credentials, CredentialsError, Validity};
 pub(crate) use handshake::HandshakeError;
 pub use holder::{Holder, HolderError};

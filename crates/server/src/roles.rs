@@ -158,6 +158,9 @@ async fn serve(setup: RoleSetup, signals: StopSignals) -> Result<()> {
     let stop = Stop::new(Arc::clone(&context.clock));
     let console = AdminListener::new(context.metrics.clone(), readiness.probe(stop.clone()));
     console.protect_metrics(settings::metrics_access(&config)?);
+    if let Some(tls) = transport.tls() {
+        console.use_cluster_tls(tls);
+    }
     let clock = Arc::clone(&context.clock);
     let authenticate = stopping::stop_check(&secrets.root.primary, &config.s3.region, clock);
     console.open_stop(authenticate, Arc::new(stop.clone()));
@@ -278,13 +281,14 @@ impl Process {
         let config = &self.config;
         let clients = &services.clients;
         let process = MonitoredProcess::new(role, config);
-        let monitor = process.monitor(
+        let mut monitor = process.monitor(
             services,
             config,
             &self.secrets,
             self.write_health.subscribe(),
             None,
         );
+        monitor.inspector.tls = self.transport.tls();
         let monitor = monitor.with_self_checks(self.checks.clone());
         process.start_monitor(monitor.clone(), clients, &self.secrets, tasks);
         services.keep_vault_token(&monitor, tasks);

@@ -10,6 +10,7 @@
 pub(crate) mod alerts;
 pub mod backup;
 mod buckets;
+mod consoles;
 pub mod disks;
 pub mod feeds;
 pub(crate) mod keys;
@@ -35,6 +36,7 @@ use cairn_cluster_client::{Blobs, Buckets, MetaClient, Reports, ShardClient, Top
 use cairn_crypto::KeyId;
 use cairn_identity::IdentityService;
 use cairn_master_key::reports_of;
+use cairn_rpc::tls::Tls;
 use cairn_types::cluster::StorageNode;
 use futures::future::{BoxFuture, try_join_all};
 use tokio::sync::watch;
@@ -87,6 +89,8 @@ pub struct Inspector {
     pub is_in_memory: bool,
     /// Directories of this process, if it is a single server.
     pub server: Option<watch::Sender<ServerStatus>>,
+    /// Certificates of this process, if its cluster uses TLS.
+    pub tls: Option<Tls>,
 }
 
 impl Inspector {
@@ -121,6 +125,7 @@ impl Inspector {
             self_checks: SelfChecks::default(),
             is_in_memory: false,
             server: None,
+            tls: None,
         }
     }
 

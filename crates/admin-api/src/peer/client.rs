@@ -169,7 +169,7 @@ impl AdminClient {
         }
         let (code, mut text) = refusal.unwrap_or_default();
         if self.are_keys_guessed {
-            text.push_str(" No keys were given: set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY. With the Debian package, use `sudo cairn admin`, or `sudo cairn-cluster admin` in a cluster. Otherwise, run the command as the user of the server, with its --config.");
+            text.push_str(" No keys were given: set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY. If the server runs as a service, use `sudo cairn admin`. Otherwise, run the command as the user of the server, with its --config.");
         }
         Err(CommandError::Refused {
             status: StatusCode::FORBIDDEN,

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::{fmt, io};
 
 use cairn_remote::HttpClient;
+use cairn_rpc::tls::ConsoleTrust;
 use http::Uri;
 
 /// Console port of one server. `Display` prints its URL.
@@ -12,6 +13,8 @@ use http::Uri;
 pub struct Console {
     url: String,
     pub(super) client: HttpClient,
+    /// Whether the server has to show a certificate of its cluster.
+    has_cluster_tls: bool,
 }
 
 impl Console {
@@ -24,7 +27,33 @@ impl Console {
         Ok(Self {
             url: url.to_string().trim_end_matches('/').to_owned(),
             client: HttpClient::new(url, ca_file)?,
+            has_cluster_tls: false,
         })
+    }
+
+    /// Creates the console of a cluster's process at `host:port`, which is called with TLS only.
+    ///
+    /// # Errors
+    /// When `address` is malformed.
+    pub fn of_cluster(address: &str, trust: &ConsoleTrust) -> io::Result<Self> {
+        let url = format!("https://{address}");
+        let endpoint = url.parse().map_err(io::Error::other)?;
+        Ok(Self {
+            client: HttpClient::with_tls(endpoint, Some(trust.config()))?,
+            url,
+            has_cluster_tls: true,
+        })
+    }
+
+    /// Describes a failure of the connection.
+    pub(super) fn describe(&self, error: &io::Error) -> String {
+        // This is the kind of all errors of TLS.
+        if self.has_cluster_tls && error.kind() == io::ErrorKind::InvalidData {
+            let reason = "it shows no valid certificate of this cluster; if it runs an earlier release, or its \
+                          certificate has expired, use `cairn admin` on its machine";
+            return reason.to_owned();
+        }
+        error.to_string()
     }
 }
 
@@ -33,7 +62,7 @@ impl From<SocketAddr> for Console {
         let url = format!("http://{address}");
         let endpoint = url.parse().expect("a socket address is an authority");
         let client = HttpClient::with_tls(endpoint, None).expect("the scheme is http");
-        Self { url, client }
+        Self { url, client, has_cluster_tls: false }
     }
 }
 

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_admin_api::peer::{CommandError, Console, NO_RESPONSE, RESPONSE_TIMEOUT, console_of};
+use cairn_admin_api::peer::{CommandError, NO_RESPONSE, RESPONSE_TIMEOUT, console_of};
 use cairn_admin_api::status::{ClusterStatus, NodeState, NodeStatus};
 use cairn_status::monitor::Monitor;
 use futures::{StreamExt, stream};
@@ -123,7 +123,7 @@ pub(super) async fn locate(node: &NodeStatus) -> Result<SocketAddr, String> {
 pub(super) fn reason_of(error: CommandError) -> String {
     match error.explain_old() {
         CommandError::Unreachable { url, reason } | CommandError::Unknown { url, reason } => {
-            let address = url.trim_start_matches("http://");
+            let address = url.rsplit("//").next().unwrap_or_default();
             format!("its console at {address} does not respond ({reason})")
         }
         CommandError::Refused { status, text, .. } if status == StatusCode::METHOD_NOT_ALLOWED => {
@@ -139,7 +139,7 @@ async fn fetch<T: Part>(
     request: Request<Bytes>,
 ) -> Result<T, String> {
     let fetching = async {
-        let console = Console::from(locate(node).await?);
+        let console = monitor.inspector.console_at(locate(node).await?).await;
         let signer = &monitor.inspector.keys.root;
         let now = monitor.inspector.meta.clock().now();
         let response = signer.send(&console, request, now, RESPONSE_TIMEOUT).await;

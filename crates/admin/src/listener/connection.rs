@@ -21,6 +21,8 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_io_timeout::TimeoutStream;
+use tokio_rustls::LazyConfigAcceptor;
+use tokio_rustls::rustls::server::Acceptor;
 
 use super::audit::AuditedCall;
 use super::messages::text;
@@ -124,12 +126,11 @@ impl Connection {
         let opening = async {
             let mut first = [0];
             stream.peek(&mut first).await?;
-            match self.console.pages.get() {
-                Some(mounted) if first == [TLS_HANDSHAKE] => {
-                    let (stream, version) = mounted.pages.accept_tls(stream).await?;
-                    io::Result::Ok((stream, Some(version)))
-                }
-                _ => Ok((Box::new(stream) as Box<dyn Transport>, None)),
+            if first == [TLS_HANDSHAKE] {
+                let (stream, version) = Box::pin(self.accept_tls(stream)).await?;
+                io::Result::Ok((stream, Some(version)))
+            } else {
+                Ok((Box::new(stream) as Box<dyn Transport>, None))
             }
         };
         let (stream, tls_version) = tokio::time::timeout(HEAD_TIMEOUT, opening).await??;
@@ -141,6 +142,22 @@ impl Connection {
             },
         )
         .await
+    }
+
+    /// Performs a handshake with the cluster's certificate if the client requests it, and otherwise with that of the
+    /// pages. Also returns the version of TLS.
+    async fn accept_tls(&self, stream: TcpStream) -> io::Result<(Box<dyn Transport>, &'static str)> {
+        let handshake = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+        let cluster = self.console.cluster_tls.get();
+        let config = cluster.and_then(|tls| tls.console_server(&handshake.client_hello()));
+        match (config, self.console.pages.get()) {
+            (Some(config), _) => {
+                let stream: Box<dyn Transport> = Box::new(handshake.into_stream(config).await?);
+                Ok((stream, "1.3"))
+            }
+            (None, Some(mounted)) => mounted.pages.accept_tls(handshake).await,
+            (None, None) => Err(io::Error::other("the process has no certificate for this client")),
+        }
     }
 
     /// Serves requests until the client closes the connection, or stalls.
@@ -232,7 +249,7 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
-    use crate::listener::Pages;
+    use crate::listener::{Handshake, Pages};
 
     /// Pages that add a permit for each request, and never respond to `/slow`.
     impl Pages for Semaphore {
@@ -250,7 +267,7 @@ mod tests {
 
         fn accept_tls(
             &self,
-            _: TcpStream,
+            _: Handshake,
         ) -> BoxFuture<'_, io::Result<(Box<dyn Transport>, &'static str)>> {
             Box::pin(future::pending())
         }

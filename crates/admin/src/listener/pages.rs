@@ -14,19 +14,23 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Semaphore;
+use tokio_rustls::StartHandshake;
 
 /// Body of a page or of a streamed download. An error closes the connection.
 pub type PageBody = UnsyncBoxBody<Bytes, io::Error>;
+
+/// TLS handshake of which only the first message of the client has been read.
+pub type Handshake = StartHandshake<TcpStream>;
 
 /// Web pages on the console's port.
 pub trait Pages: Send + Sync {
     /// Responds to a request. Must limit the length of its body, and the time to receive it.
     fn respond(&self, request: Request<Incoming>, peer: Peer) -> BoxFuture<'_, Response<PageBody>>;
 
-    /// Performs a TLS handshake, and returns the version of TLS too. Fails without a certificate.
+    /// Completes a TLS handshake, and returns the version of TLS too. Fails without a certificate.
     fn accept_tls(
         &self,
-        stream: TcpStream,
+        handshake: Handshake,
     ) -> BoxFuture<'_, io::Result<(Box<dyn Transport>, &'static str)>>;
 }
 

@@ -78,7 +78,10 @@ impl MetaClient {
     }
 
     /// Whether an apply version is active. Versions only rise, so a positive result needs one query at most.
-    pub(crate) async fn has_format(&self, format: u32) -> Result<bool, QueryError> {
+    ///
+    /// # Errors
+    /// See `query`.
+    pub async fn has_format(&self, format: u32) -> Result<bool, QueryError> {
         let mut active = *self.shared.known_format.lock();
         if active < format {
             active = self.apply_version().await?;

@@ -14,7 +14,7 @@ use tokio_rustls::rustls::{
 };
 
 use super::verifier::Verifier;
-use super::{Holder, HolderError};
+use super::{ConsoleTrust, Holder, HolderError, console};
 
 /// Certificate, key and trusted CAs of a process.
 pub struct Credentials {
@@ -23,6 +23,8 @@ pub struct Credentials {
     pub(super) verifier: Arc<Verifier>,
     pub(super) client: Arc<ClientConfig>,
     pub(super) server: Arc<ServerConfig>,
+    pub(super) console_trust: ConsoleTrust,
+    pub(super) console_server: Arc<ServerConfig>,
 }
 
 /// Period in which a certificate is valid. Times are durations since 1970, in whole seconds.
@@ -96,6 +98,9 @@ impl Credentials {
 
         let verifier = Arc::new(verifier);
         let own = Arc::new(SingleCertAndKey::from(own));
+        let cluster = Some(holder.cluster().to_owned());
+        let console_trust = ConsoleTrust::new(Arc::clone(&verifier), cluster)?;
+        let console_server = console::server_config(own.clone())?;
         let mut client = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&version::TLS13])?
             .dangerous()
@@ -118,6 +123,8 @@ impl Credentials {
             verifier,
             client: Arc::new(client),
             server: Arc::new(server),
+            console_trust,
+            console_server,
         })
     }
 
@@ -183,7 +190,7 @@ impl From<rustls::Error> for CredentialsError {
 
 /// Returns the algorithms. AES-128-GCM comes first, because it is the fastest on processors with AES
 /// instructions.
-fn provider() -> CryptoProvider {
+pub(super) fn provider() -> CryptoProvider {
     CryptoProvider {
         cipher_suites: vec![
             ring::cipher_suite::TLS13_AES_128_GCM_SHA256,
@@ -194,7 +201,7 @@ fn provider() -> CryptoProvider {
     }
 }
 
-fn roots(pem: &[u8]) -> Option<RootCertStore> {
+pub(super) fn roots(pem: &[u8]) -> Option<RootCertStore> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates(pem)? {
         roots.add(certificate).ok()?;
@@ -203,7 +210,7 @@ fn roots(pem: &[u8]) -> Option<RootCertStore> {
 }
 
 /// Returns the certificates in a PEM file; `None` if it has none, or if one is incomplete.
-fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
+pub(super) fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     all.ok().filter(|all| !all.is_empty())
 }

@@ -69,6 +69,11 @@ impl Transport {
         self.dialer.clone()
     }
 
+    /// Returns the certificates of this process, if it has any.
+    pub(super) fn tls(&self) -> Option<Tls> {
+        self.tls.clone()
+    }
+
     /// Listens for other roles on `node.address`. Returns the bound address and the stream of connections.
     pub(super) async fn listen(&self, config: &Config) -> Result<(SocketAddr, Incoming)> {
         let listening = socket::listen(&config.node.address, &self.metrics).await;

@@ -3,11 +3,10 @@
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use cairn_admin::listener::{self, AdminListener, PageBody, Peer, Transport, page_body};
+use cairn_admin::listener::{self, AdminListener, Handshake, PageBody, Peer, Transport, page_body};
 use cairn_config::Config;
 use cairn_console::Pages;
 use cairn_gateway::{Browser, Tls, TrustedProxies};
-use cairn_runtime::net::TcpStream;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, header};
 use hyper::body::Incoming;
@@ -84,12 +83,12 @@ impl listener::Pages for WebPages {
 
     fn accept_tls(
         &self,
-        stream: TcpStream,
+        handshake: Handshake,
     ) -> BoxFuture<'_, io::Result<(Box<dyn Transport>, &'static str)>> {
         Box::pin(async move {
             let missing = || io::Error::other("the server has no certificate");
             let tls = self.tls.get().ok_or_else(missing)?;
-            let (stream, version) = tls.accept_http_1(stream).await?;
+            let (stream, version) = tls.accept_http_1(handshake).await?;
             Ok((Box::new(stream) as Box<dyn Transport>, version))
         })
     }

@@ -157,7 +157,7 @@ impl Inspector {
 
     async fn check_root_keys(&self, report: &MetadataReport) -> Option<Finding> {
         let now = self.meta.clock().now();
-        keys::root::check(&self.keys, report, &self.acceptances, now).await
+        keys::root::check(self, report, &self.acceptances, now).await
     }
 
     /// Returns the state of the master keys, and the findings about them and about Vault's token. `list` is `None`

@@ -63,6 +63,7 @@ use crate::version::NamedVersion;
 /// - parts that are copied by reference, and slices
 ///
 /// Version 11 adds:
+/// - TLS on the console ports, for requests between processes
 /// - version ids that a response has announced before the commit
 /// - completions that take over a held source although some of their parts are no slices
 ///
@@ -162,6 +163,9 @@ pub const ANONYMOUS_OWNER_VERSION: u32 = 10;
 
 /// Apply version from which all gateways read a bucket policy that grants actions which only MinIO has there.
 pub const MINIO_ACTIONS_VERSION: u32 = 10;
+
+/// Apply version from which all processes accept TLS with the cluster's certificates on their console ports.
+pub const CONSOLE_TLS_VERSION: u32 = 11;
 
 /// Apply version from which a version can have an id that was announced before its commit.
 pub const ANNOUNCED_ID_VERSION: u32 = 11;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_admin_api::peer::{self, Console, Lines, NO_RESPONSE};
+use cairn_admin_api::peer::{self, Lines, NO_RESPONSE};
 use cairn_admin_api::status::NodeStatus;
 use cairn_request_log::TraceFilter;
 use cairn_runtime::Mutex;
@@ -171,7 +171,7 @@ async fn connect(
     filter: &TraceFilter,
 ) -> Result<Lines, String> {
     let connecting = async {
-        let console = Console::from(locate(gateway).await?);
+        let console = monitor.inspector.console_at(locate(gateway).await?).await;
         let signer = &monitor.inspector.keys.root;
         let now = monitor.inspector.meta.clock().now();
         let request = peer::post(PROCESS_PATH, filter);

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use cairn_admin_api::ErrorCode;
-use cairn_admin_api::peer::{self, Console, PING, RESPONSE_TIMEOUT, console_of};
+use cairn_admin_api::peer::{self, PING, RESPONSE_TIMEOUT, console_of};
 use cairn_admin_api::status::{Finding, FindingKind, STATUS_TIMEOUT};
 use cairn_admin_api::units::name_order;
 use cairn_runtime::Mutex;
@@ -12,7 +12,7 @@ use cairn_types::time::Timestamp;
 use futures::future::join_all;
 use tokio::time::timeout;
 
-use super::master::KeyChecks;
+use crate::inspect::Inspector;
 use crate::inspect::metadata::report::MetadataReport;
 
 /// Incarnation in which each node has accepted the root keys. A node's keys change only when it restarts.
@@ -21,11 +21,12 @@ pub(crate) type Acceptances = Mutex<HashMap<NodeId, u64>>;
 /// Reports the metadata nodes that reject the root keys of this process. The metadata holds no root keys
 /// to compare with, so the check sends a signed request to the console of each node.
 pub(crate) async fn check(
-    keys: &KeyChecks,
+    inspector: &Inspector,
     metadata: &MetadataReport,
     acceptances: &Acceptances,
     now: Timestamp,
 ) -> Option<Finding> {
+    let keys = &inspector.keys;
     let reachable = metadata.nodes().iter().filter(|node| node.replicas.is_ok());
     let checks = reachable.map(|node| async move {
         let probe = async {
@@ -33,7 +34,8 @@ pub(crate) async fn check(
             if acceptances.lock().get(&row.id) == Some(&row.incarnation) {
                 return Some(false);
             }
-            let console = Console::from(console_of(&row.admin_address, &row.address).await?);
+            let address = console_of(&row.admin_address, &row.address).await?;
+            let console = inspector.console_at(address).await;
             let ping = peer::get(PING);
             let response = keys.root.send(&console, ping, now, RESPONSE_TIMEOUT).await;
             if response.is_ok() {
