@@ -263,9 +263,9 @@ pub struct AdminArguments {
 /// Server or cluster to contact. Accepted before and after the subcommand.
 #[derive(Debug, Args)]
 pub struct TargetArguments {
-    /// The cluster.json of a local cluster (deploy/local/cluster), with its addresses and keys. Its processes are
-    /// tried in turn until one responds.
-    #[arg(long, value_name = "FILE", global = true)]
+    /// Directory of a cluster, from `cairn-cluster init` [default: `CAIRN_CLUSTER`, else the server or cluster of
+    /// this machine]. Its machines are tried in turn, with TLS. The cluster.json of a local cluster works too.
+    #[arg(long, value_name = "DIR", global = true)]
     pub cluster: Option<PathBuf>,
     /// Console address of a server, as HOST:PORT or :PORT [default: 127.0.0.1:9001]. Requests are signed with
     /// `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY`, by default the keys that `cairn serve` has generated.

@@ -13,15 +13,15 @@
 //!   results. The server's side is `cairn_admin::commands`.
 //! - `ca` is `cairn admin ca`, which issues the certificates for TLS between roles.
 //! - `local_server` finds the address and the keys of the server on this machine.
-//! - `cluster_file` reads the addresses and the root key of a local cluster from `cluster.json`.
+//! - `target` chooses the servers that `cairn admin` calls, and finds their keys.
 //! - `text` prints results as lines and aligned tables.
 
 pub mod arguments;
 mod ca;
-mod cluster_file;
 pub mod configure;
 mod help;
 pub mod local_server;
 pub mod manual;
 pub mod operator;
+mod target;
 mod text;

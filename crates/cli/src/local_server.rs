@@ -9,12 +9,13 @@ use std::path::Path;
 
 use anyhow::Result;
 use cairn_admin_api::peer::Signer;
-use cairn_config::{Aliases, Config, Environment, RootCredentials, RootKeys};
+use cairn_config::{Aliases, Config, Environment, RootCredentials, RootKeys, installed};
 use cairn_policy::SecretKey;
 use x509_parser::extensions::GeneralName;
 
 use crate::arguments::{Arguments, Command, DevArguments, ServerArguments, is_program_name};
 use crate::configure;
+use crate::operator::report_line;
 
 /// Configuration that a server has if it was started with the same environment as this process.
 pub(crate) struct LocalServer {
@@ -24,10 +25,22 @@ pub(crate) struct LocalServer {
 }
 
 impl LocalServer {
-    /// Reads the server's configuration from `file` and the environment. In a container, if no file is given,
-    /// the server's command line is read too. Blocks.
+    /// Reads the server's configuration from `file` and the environment. Without a file, that of the installed
+    /// service is read, or in a container the server's command line. Blocks.
     pub(crate) fn find(file: Option<&Path>) -> Result<Self> {
         let environment = Environment::of_process()?;
+        let installed = Path::new(installed::CONFIG_FILE);
+        if file.is_none() && service_keys(installed::KEYS_FILE, &environment).is_some() {
+            match Self::load(Some(installed), environment.clone()) {
+                Ok(server) => return Ok(server),
+                // The service may still run with the former content of the file.
+                Err(error) => report_line(&format!("cairn: warning: {error:#}")),
+            }
+        }
+        Self::load(file, environment)
+    }
+
+    fn load(file: Option<&Path>, environment: Environment) -> Result<Self> {
         let command = (environment.is_container() && file.is_none()).then(command_of_container);
         let with = |server| DevArguments {
             server,
@@ -78,12 +91,30 @@ impl LocalServer {
             Vec::new()
         };
         pairs.insert(if are_guessed { pairs.len() } else { 0 }, root);
-        let signers = pairs.into_iter().map(|pair| Signer {
-            secret_key: SecretKey::new(pair.secret_key.expose()),
-            access_key: pair.access_key,
-            region: self.config.s3.region.clone(),
-        });
+        let region = &self.config.s3.region;
+        let signers = pairs.into_iter().map(|pair| signer(pair, region));
         Ok((signers.collect(), are_guessed))
+    }
+}
+
+/// Returns the root keys of an installed service; `None` if this user cannot read them, or if the variables name
+/// another server. Blocks.
+pub(crate) fn service_keys(file: &str, environment: &Environment) -> Option<RootCredentials> {
+    let keys = RootCredentials::read(Path::new(file)).ok()?;
+    let access_key = environment.get("ROOT_ACCESS_KEY");
+    let names_other = access_key.is_some_and(|key| key != keys.access_key)
+        || environment.get("ROOT_ACCESS_KEY_FILE").is_some()
+        || environment.get("CONSOLE_ADDRESS").is_some()
+        || environment.is_container();
+    (!names_other).then_some(keys)
+}
+
+/// Creates the signer of admin requests to a store in `region`.
+pub(crate) fn signer(keys: RootCredentials, region: &str) -> Signer {
+    Signer {
+        secret_key: SecretKey::new(keys.secret_key.expose()),
+        access_key: keys.access_key,
+        region: region.to_owned(),
     }
 }
 

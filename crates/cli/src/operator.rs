@@ -50,7 +50,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::str::FromStr;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use cairn_admin::listener::api::{self, LeaderTransfer, NodeReference};
 use cairn_admin::manage::ChangeResult;
 use cairn_admin_api::peer::{AdminClient, CommandError, check_healthy, check_ready};
@@ -65,7 +65,7 @@ use crate::arguments::{
 };
 use crate::local_server::LocalServer;
 use crate::text::{Text, write_stdout};
-use crate::{ca, cluster_file};
+use crate::{ca, target};
 
 use status::FullStatus;
 pub use status::safety::safety_lines;
@@ -122,7 +122,7 @@ pub fn healthcheck(arguments: &ConsoleArguments) -> Result<ExitCode> {
 pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<ExitCode> {
     // Not called for `ca`, which must work without any configuration.
     let json = arguments.json;
-    let cli = || client(&arguments.target).map(|api| Cli { api, json });
+    let cli = || target::client(&arguments.target).map(|api| Cli { api, json });
     match &arguments.command {
         AdminCommand::Status { all } => {
             let status = fetch(&cli()?)?;
@@ -176,12 +176,8 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
             change(&cli()?, api::UPGRADE_WITHOUT, &NodeReference { node })?;
         }
         AdminCommand::PrepareStop(stop) => {
-            if arguments.target.cluster.is_some() {
-                bail!(
-                    "prepare-stop concerns one process: name it with --config or --console-address, and leave out --cluster"
-                );
-            }
-            return stop::run(&cli()?, stop);
+            let api = target::one_process(&arguments.target)?;
+            return stop::run(&Cli { api, json }, stop);
         }
         AdminCommand::Convert(convert) => return convert::run(&cli()?, convert),
         AdminCommand::Backup(backup) => return backup::run(&cli()?, backup),
@@ -249,24 +245,6 @@ pub fn print(json: bool, value: &impl Serialize, text: impl Fn() -> String) -> R
         text()
     };
     write_stdout(format!("{}\n", text.trim_end())).map(drop)
-}
-
-/// Returns the servers to contact, and the key for signing requests. With `--cluster`, both come from the
-/// file. Otherwise there is one server, and the key comes from the environment.
-fn client(arguments: &TargetArguments) -> Result<AdminClient> {
-    if let Some(file) = &arguments.cluster {
-        if arguments.console_address.is_some() || arguments.config.is_some() {
-            bail!("--cluster cannot be combined with --console-address or --config");
-        }
-        return cluster_file::read(file);
-    }
-    let server = LocalServer::find(arguments.config.as_deref())?;
-    let (signers, are_keys_guessed) = server.signers()?;
-    Ok(AdminClient {
-        consoles: vec![arguments.console_address.unwrap_or(server.console()).into()],
-        signers,
-        are_keys_guessed,
-    })
 }
 
 /// Runs a future on a new runtime with one thread.

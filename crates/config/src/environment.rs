@@ -24,8 +24,8 @@ const ROOT_KEYS: [&str; 4] = [
 /// Variable with the master key, without the prefix `CAIRN_`.
 const MASTER_KEY: &str = "MASTER_KEY";
 
-/// Variables of Cairn's development tools, which servers ignore.
-const TOOL_VARIABLES: [&str; 3] = ["BIN", "BINARIES", "CACHE"];
+/// Variables of `cairn admin` and of Cairn's development tools, which servers ignore.
+const TOOL_VARIABLES: [&str; 4] = ["BIN", "BINARIES", "CACHE", "CLUSTER"];
 
 /// Hints for unknown variables. Each entry maps words that other servers use in their variable names to the
 /// equivalent variable of Cairn. The first matching entry is used.

@@ -8,7 +8,7 @@ use cairn_policy::AccessKey;
 use cairn_runtime::{Secret, atomic_file, random, text};
 
 use crate::aliases::{KeyNames, variables_file};
-use crate::{Aliases, Config, ConfigError, Environment};
+use crate::{Aliases, Config, ConfigError, Environment, installed};
 
 /// Default value of both the access key and the secret key in `cairn dev`.
 const DEV_KEY: &str = "cairnadmin";
@@ -33,9 +33,6 @@ const FILE_LEN_MAX: u64 = 4096;
 
 /// Name of the file with generated keys in the state directory.
 const GENERATED_FILE: &str = "root-keys.env";
-
-/// File with the keys of the Debian package's service.
-const PACKAGE_FILE: &str = "/etc/cairn/root-keys.env";
 
 /// Directory in which Docker and Podman mount secrets.
 const SECRETS_DIRECTORY: &str = "/run/secrets";
@@ -79,10 +76,19 @@ impl RootCredentials {
         let generated = config
             .state_directory()
             .map(|state| state.join(GENERATED_FILE));
-        let files = generated.into_iter().chain([PACKAGE_FILE.into()]);
+        let of_cluster = [PathBuf::from(installed::CLUSTER_KEYS_FILE)];
+        let files = of_cluster.into_iter().chain(generated).chain([installed::KEYS_FILE.into()]);
         files
             .filter_map(|file| read_pair_file(&file).ok())
             .collect()
+    }
+
+    /// Reads a file in the form of `root-keys.env`. Blocks.
+    ///
+    /// # Errors
+    /// When the file cannot be read, or has no valid pair.
+    pub fn read(file: &Path) -> std::io::Result<Self> {
+        read_pair_file(file).map_err(std::io::Error::other)
     }
 
     /// Returns the name of the alias that set the secret key, or `None` if no alias set it.
@@ -194,7 +200,7 @@ impl RootKeys {
         let named = named.map(|typed| key_file_path(Path::new(text::unquote(typed))));
         let of_package = environment
             .get("ROOT_SECRET_KEY")
-            .map(|_| PACKAGE_FILE.into());
+            .map(|_| installed::KEYS_FILE.into());
         [self.file.clone(), named, of_package]
             .into_iter()
             .flatten()

@@ -24,6 +24,7 @@
 //! - `limits` checks that settings are within their ranges and consistent with each other.
 //! - `mode` applies the mode of the process to the settings.
 //! - `keys` finds the keys of the root user.
+//! - `installed` has the paths of the services of systemd.
 //! - `start_files` detects changes of the files that a process reads only at its start.
 //!
 //! The settings with their defaults:
@@ -68,6 +69,7 @@ mod federation;
 mod file;
 mod frontend;
 mod iam;
+pub mod installed;
 mod keys;
 mod lifecycle;
 mod limits;

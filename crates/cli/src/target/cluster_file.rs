@@ -32,7 +32,7 @@ struct Process {
 ///
 /// # Errors
 /// When the file cannot be read, is malformed or too long, or contains neither a gateway nor a metadata node.
-pub(crate) fn read(path: &Path) -> Result<AdminClient> {
+pub(super) fn read(path: &Path) -> Result<AdminClient> {
     let unreadable = || format!("cannot read {}", path.display());
     let invalid = |reason| anyhow!("{} is not a valid cluster.json: {reason}", path.display());
     let len = std::fs::metadata(path).with_context(unreadable)?.len();
