@@ -676,8 +676,8 @@ pub(crate) fn parse_boolean(typed: &str) -> Result<bool, String> {
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("source").required(true)))]
 pub struct RestoreArguments {
-    /// Restore the backup on the storage disks. For one server, name all its directories. For a cluster, name none,
-    /// and start the storage nodes first.
+    /// Restore the backup on the storage disks. For one server, give --config, or name the directories that it
+    /// is started with. For a cluster, name none, and start the storage nodes first.
     #[arg(long, value_name = "DIR", group = "source", num_args = 0..)]
     pub from_disks: Option<Vec<PathBuf>>,
     /// Restore the newest state in a backup: an absolute path or `s3://bucket/prefix` [default: backup.url].

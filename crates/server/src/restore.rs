@@ -17,7 +17,7 @@ use cairn_cli::operator::{block_on, print};
 use cairn_config::{Config, Environment, Member, Role};
 use cairn_meta::RestoreTarget;
 use cairn_runtime::Tasks;
-use cairn_single_server::directories::{check_one_history, ellipsis};
+use cairn_single_server::directories::{check_one_history, ellipsis, with_added};
 use cairn_single_server::replicas::move_aside;
 use cairn_startup::keys::master_key::existing_keys;
 use cairn_startup::restore;
@@ -133,8 +133,10 @@ fn server_directories(
         }
         _ => return Ok(None),
     };
-    let typed = [typed, &config.serve.meta_directories].concat();
-    Ok(Some(ellipsis::expand_all(&typed)?))
+    let mut config = config.clone();
+    config.set_data_directories(ellipsis::expand_all(typed)?);
+    config.serve.meta_directories = ellipsis::expand_all(&config.serve.meta_directories)?;
+    Ok(Some(with_added(&config)))
 }
 
 /// Restores one replica of a single server, and makes room for the others, which the next start creates.

@@ -30,8 +30,10 @@ use anyhow::{Context, Result, bail};
 use cairn_admin_api::Medium;
 use cairn_config::Config;
 use cairn_meta::{LabelError, identify};
+use cairn_startup::system::paths::canonical;
 use cairn_storage::memory::Memory;
 use cairn_types::id::{ClusterId, NodeId};
+use cairn_types::mode::Mode;
 use rustix::io::Errno;
 
 use discovery::Contents;
@@ -94,7 +96,7 @@ impl Directories {
         for directory in self.roster.directories.clone() {
             let path = directory.path.display();
             if directory.is_removed {
-                tracing::warn!(%path, "the disk in this directory was removed: take it out of the server's directories, or use `cairn admin add-disk`");
+                tracing::info!(%path, "skipped a directory whose disk was removed");
             }
             if matches!(directory.presence, Presence::Diverged(_)) && !directory.is_removed {
                 presence::warn_of_other_history(&directory);
@@ -330,6 +332,19 @@ impl Directories {
         self.replicas.push((node, dir.to_owned()));
         Ok(())
     }
+}
+
+/// Returns the directories that a configuration names, with those that were added to its server. Those in use come
+/// first. Changes nothing. Blocks.
+pub fn with_added(config: &Config) -> Vec<PathBuf> {
+    let mut config = config.clone();
+    let found = config.set_mode(Mode::Serve).ok().and_then(|()| Directories::discover(&config).ok());
+    let used = found.iter().flat_map(Directories::expected).filter(|one| one.is_present());
+    let mut paths: Vec<PathBuf> = used.map(|one| one.path.clone()).collect();
+    let named = config.data_directories().iter().chain(&config.serve.meta_directories);
+    let others: Vec<&PathBuf> = named.filter(|path| !paths.contains(&canonical(path))).collect();
+    paths.extend(others.into_iter().cloned());
+    paths
 }
 
 /// Returns the names of the empty directories in a data directory, except for those that Cairn created. Blocks.

@@ -104,6 +104,13 @@ fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
     restart(&cluster, "storage-1");
     wait_for_conditions(&cluster, "storage-1", &["in"]);
     assert_eq!(disks_of(&cluster, "storage-1")[0]["disk"], first["disk"]);
+
+    // The settings name only the removed disk, which is now taken out of the machine.
+    cluster.control("stop", &["storage-1"]);
+    fs::remove_dir_all(&own).unwrap();
+    cluster.control("start", &["storage-1"]);
+    wait_for_conditions(&cluster, "storage-1", &["in"]);
+    assert_eq!(disks_of(&cluster, "storage-1")[0]["disk"], first["disk"]);
     cluster.finish(&[]);
 }
 

@@ -74,13 +74,9 @@ pub(crate) async fn remove_disks(
         }
         tracing::info!(?disks, "removed disks");
         removal.done = if layout.is_one_server() {
-            format!(
-                "removed {subject}: take the directories out of the server's command line or serve.directories"
-            )
+            format!("removed {subject}, also after a restart")
         } else {
-            format!(
-                "removed {subject} from the cluster: take the directories out of storage.directories"
-            )
+            format!("removed {subject} from the cluster, also after a restart")
         };
     }
     Ok(removal)

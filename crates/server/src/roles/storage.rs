@@ -1,6 +1,7 @@
 //! `cairn storage`: a storage node with its disks.
 
 mod directories;
+mod own_disks;
 mod shared_disks;
 mod volumes;
 
@@ -27,7 +28,7 @@ use cairn_startup::system::open_files::{self, ReservedFiles};
 use cairn_startup::system::signals::Signals;
 use cairn_startup::system::{shutdown, sockets};
 use cairn_storage::config::Mount;
-use cairn_storage::{Compute, Repair, Storage, identify_all};
+use cairn_storage::{Compute, Repair, Storage};
 use cairn_types::cluster::{Location, StorageNode, Topology};
 use cairn_types::id::{ClusterId, NodeId};
 use tonic::service::interceptor::InterceptedService;
@@ -55,7 +56,7 @@ const OPENING_INTERVAL: Duration = Duration::from_millis(100);
 const OPENING_GRACE: Duration = Duration::from_secs(3);
 
 /// Runs the storage node until a stop signal.
-pub(super) async fn serve(process: Process, mount: Mount, signals: &mut Signals) -> Result<()> {
+pub(super) async fn serve(mut process: Process, mount: Mount, signals: &mut Signals) -> Result<()> {
     let context = &process.context;
     open_files::raise_for(ReservedFiles {
         disks: process.config.storage.directories.len(),
@@ -66,7 +67,11 @@ pub(super) async fn serve(process: Process, mount: Mount, signals: &mut Signals)
     let (address, incoming) = process.transport.listen(&process.config).await?;
     tracing::info!(%address, "the storage node is listening");
     let turns = TurnsService::new(&process.stop);
-    let starting = start(&process, mount, incoming, &turns, &services);
+    let Some(own) = unless_stopped(signals, own_disks::find(&process)).await? else {
+        return Ok(());
+    };
+    process.config.storage.directories.extend(own.added);
+    let starting = start(&process, own.labelled, mount, incoming, &turns, &services);
     let Some((running, neighbors)) = Box::pin(unless_stopped(signals, starting)).await? else {
         return Ok(());
     };
@@ -104,20 +109,16 @@ pub(super) async fn serve(process: Process, mount: Mount, signals: &mut Signals)
     stop.map(drop).map_err(Into::into)
 }
 
-/// Finds the cluster, and opens, serves and registers the disks.
+/// Finds the cluster, and opens, serves and registers the disks. `labelled` has the ids on their labels.
 async fn start(
     process: &Process,
+    labelled: Option<(ClusterId, NodeId)>,
     mount: Mount,
     incoming: Incoming,
     turns: &TurnsService,
     services: &Tasks,
 ) -> Result<(RegisteredStorage, Neighbors)> {
     let dialer = process.transport.dialer();
-    let paths = process.config.storage.directories.clone();
-    let labelled = blocking(move || identify_all(&paths, LABEL_TIMEOUT)).await??;
-    process
-        .readiness
-        .set(|| Readiness::NotReady(NotReadyReason::NoCluster));
     let files = MemberFiles::on_disks(process.config.storage.directories.clone());
     let own_cluster = labelled.map(|(cluster, _)| cluster);
     let discovered = find_own_cluster(process, &files, own_cluster, &dialer).await?;

@@ -101,7 +101,7 @@ impl DirectoryError {
         match error.kind() {
             io::ErrorKind::PermissionDenied => " (give it to the server's user with `chown -R`)",
             io::ErrorKind::ReadOnlyFilesystem => {
-                " (check its mount, and ReadWritePaths of a systemd service)"
+                " (check its mount, and that the service may write there)"
             }
             _ => "",
         }

@@ -1,10 +1,12 @@
 //! Disks are added, replaced and removed while the server runs.
 
 use std::fs;
+use std::process::Command;
 
-use cairn_dev_tests::server::{Options, Server};
+use cairn_dev_tests::server::{Options, Server, binary, remove_server_variables};
+use cairn_dev_tests::tool;
 
-use super::{has, serve, start_with_objects, unmount, wait_for_status, wait_until_safe, write};
+use super::{TIMEOUT, has, serve, start_with_objects, unmount, wait_for_status, wait_until_safe, write};
 use crate::census::run;
 
 #[test]
@@ -33,6 +35,30 @@ fn store_of_dev_grows_from_one_disk_to_four_and_then_outlives_the_first() {
 
     unmount(&disks[0]);
     unmount(&disks[2]);
+    assert!(has(&Server::start(&options), "first"));
+}
+
+#[test]
+fn restore_of_the_metadata_finds_the_added_disk() {
+    let (scratch, options) = serve(1);
+    let server = start_with_objects(&options);
+    let disks = scratch.disks(2);
+    fs::create_dir(&disks[1]).unwrap();
+    run(&server, &format!("add-disk {}", disks[1].display()), 0);
+    wait_until_safe(&server, 1);
+    assert!(server.admin(&["backup", "now", "--wait"]).status.success());
+    assert!(server.terminate(TIMEOUT).success());
+    fs::remove_dir_all(disks[0].join("meta")).unwrap();
+
+    // Only the added disk has a copy left, which the restore has to move aside.
+    let restore = |command: &mut Command| {
+        remove_server_variables(command);
+        command.args(["admin", "restore-metadata", "--accept-loss", "--from-disks"]).arg(&disks[0]);
+    };
+    let ran = tool::run(&binary().unwrap(), restore, TIMEOUT);
+
+    assert!(ran.status.success(), "{}", ran.stderr);
+    assert!(!disks[1].join("meta/db").exists());
     assert!(has(&Server::start(&options), "first"));
 }
 
@@ -93,7 +119,7 @@ fn one_of_four_disks_is_given_up() {
             .success()
     };
     assert!(
-        cairn_dev_tests::wait::until(super::TIMEOUT, is_drained),
+        cairn_dev_tests::wait::until(TIMEOUT, is_drained),
         "{}",
         server.log_tail()
     );

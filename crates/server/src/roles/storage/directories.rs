@@ -52,10 +52,22 @@ impl DirectoryContents {
     pub(super) async fn read(configured: &[PathBuf], timeout: Duration) -> Self {
         let mut contents = Self::default();
         contents.add(configured, timeout).await;
-        let listed = contents.list.entries().map(|(_, path)| path.to_owned());
-        let added: Vec<_> = listed.filter(|path| !configured.contains(path)).collect();
-        contents.add(&added, timeout).await;
-        contents
+        let mut visited = configured.to_vec();
+        // An added disk may have a newer list, which names further ones.
+        loop {
+            let listed = contents.list.entries().map(|(_, path)| path.to_owned());
+            let added: Vec<_> = listed.filter(|path| !visited.contains(path)).collect();
+            if added.is_empty() {
+                return contents;
+            }
+            contents.add(&added, timeout).await;
+            visited.extend(added);
+        }
+    }
+
+    /// Whether a directory holds `disk`, and a command has brought it into service there.
+    pub(super) fn has_added_disk(&self, disk: DiskId, path: &Path) -> bool {
+        self.labels.get(path) == Some(&disk) && self.list.entries().any(|entry| entry == (disk, path))
     }
 
     /// Opens the labelled directories for reading. Blocks.
@@ -101,7 +113,7 @@ impl DirectoryContents {
         let mut config = StorageConfig::new(Vec::new());
         for path in configured {
             if registered.is_node_known && is_removed(path) {
-                tracing::warn!(path = %path.display(), "the disk in this directory was removed from the cluster: take it out of storage.directories, or use `cairn admin add-disk`");
+                tracing::info!(path = %path.display(), "skipped a directory whose disk was removed");
             } else {
                 config.disks.push(path.clone());
             }
