@@ -2,6 +2,7 @@
 
 mod controller;
 mod foreign;
+mod setup;
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -20,11 +21,12 @@ use crate::{help, operator};
 
 pub use controller::ControllerArguments;
 pub(crate) use foreign::is_program_name;
+pub use setup::SetupArguments;
 
 /// Cairn, an S3-compatible distributed object store.
 ///
 /// To try it, run `cairn dev`: a complete S3 server in one process, on 127.0.0.1:9000, with its data in
-/// ./cairn-data. For real data, run `cairn serve DIR…`.
+/// ./cairn-data. For real data, run `cairn setup DIR…`, or without systemd `cairn serve DIR…`.
 /// A cluster consists of `cairn meta`, `cairn storage` and `cairn gateway` processes.
 #[derive(Debug, Parser)]
 #[command(name = "cairn", version, propagate_version = true)]
@@ -85,6 +87,12 @@ fn version_line(error: &clap::Error, commit: &str) -> Option<String> {
 /// Subcommand of `cairn`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Set up a single server as a service of systemd, and start it.
+    ///
+    /// Needs root. Checks the directories and ports, writes the settings to /etc/cairn, waits until the server is
+    /// ready, and prints its endpoint and keys. If repeated, it changes only what differs: further directories are
+    /// added to the store, and none is removed. It never uses a directory that holds other data.
+    Setup(SetupArguments),
     /// Run an S3 server for real data on one machine.
     ///
     /// The root keys are `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY`. Without them, the first start

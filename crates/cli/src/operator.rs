@@ -67,6 +67,7 @@ use crate::local_server::LocalServer;
 use crate::text::{Text, write_stdout};
 use crate::{ca, target};
 
+pub use disks::confirm_warning;
 use status::FullStatus;
 pub use status::safety::safety_lines;
 use status::tables::{disks_table, groups_text, nodes_text};

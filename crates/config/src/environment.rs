@@ -1,8 +1,12 @@
 //! Reads the environment variables whose names begin with `CAIRN_`.
 
+use std::io;
+use std::path::Path;
+
 use cairn_runtime::text;
 
 use crate::alerts::WEBHOOKS;
+use crate::aliases::variables_file;
 use crate::federation::OIDC;
 use crate::load::{Assignment, SettingOrigin};
 use crate::named::{FAMILIES, NamedAssignment, NamedSetting};
@@ -87,6 +91,20 @@ impl Environment {
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
                 .collect(),
         )
+    }
+
+    /// Returns this environment with the variables of a file, which take precedence. Blocks.
+    ///
+    /// # Errors
+    /// When the file exists, but cannot be read or is malformed.
+    pub fn with_file(mut self, file: &Path) -> io::Result<Self> {
+        if file.try_exists()? {
+            for (name, value) in variables_file::read(file).map_err(io::Error::other)? {
+                self.0.retain(|(other, _)| *other != name);
+                self.0.push((name, value));
+            }
+        }
+        Ok(self)
     }
 
     /// Returns the value of `CAIRN_<name>`, unless it is empty: Docker Compose passes unset variables as

@@ -142,7 +142,7 @@ fn parse_named<'a>(
 
 /// Adds the quotes that TOML requires around values such as `64MiB`, `True` and `warning`. Only lines with a
 /// syntax error change, so valid TOML keeps its meaning.
-fn quote_words(mut text: String) -> String {
+pub(super) fn quote_words(mut text: String) -> String {
     for _ in 0..SETTINGS.len() {
         let Some(span) = DeTable::parse(&text).err().and_then(|error| error.span()) else {
             break;

@@ -91,6 +91,15 @@ impl RootCredentials {
         read_pair_file(file).map_err(std::io::Error::other)
     }
 
+    /// Like `read`, but first generates the file if it is missing. Blocks.
+    ///
+    /// # Errors
+    /// Also when the file cannot be written.
+    pub fn read_or_generate(file: &Path) -> std::io::Result<Self> {
+        generate_unless_exists(&file.with_file_name(""), file)?;
+        Self::read(file)
+    }
+
     /// Returns the name of the alias that set the secret key, or `None` if no alias set it.
     pub fn alias(&self) -> Option<&'static str> {
         self.source.filter(|name| *name != OWN_NAMES.secret_key)

@@ -14,6 +14,7 @@
 //!
 //! - `load` merges file, aliases and environment, and records the origin of each value.
 //! - `file` reads settings from the configuration file.
+//! - `file_edit` changes one setting in the text of that file.
 //! - `toml_file` parses TOML, with advice for syntax errors and mistyped names.
 //! - `environment` reads the variables whose names begin with `CAIRN_`.
 //! - `aliases` translates the variables and flags of other S3 servers.
@@ -67,6 +68,7 @@ pub mod event_target;
 mod events;
 mod federation;
 mod file;
+pub mod file_edit;
 mod frontend;
 mod iam;
 pub mod installed;

@@ -30,7 +30,7 @@ use cairn_cli::arguments::{Arguments, Command};
 use cairn_cli::manual;
 use cairn_cli::operator::{self, ServerCommands};
 use cairn_config::Role;
-use cairn_single_server::{start, test_controls};
+use cairn_single_server::{service, start, test_controls};
 use cairn_startup::system::umask;
 
 pub use roles::RoleSetup;
@@ -70,6 +70,7 @@ pub fn run(commit: Option<&str>) -> ExitCode {
         Command::Controller(arguments) => exit(controller::run(arguments)),
         Command::Salvage(salvage) => exit(restore::salvage(salvage)),
         Command::Restore(arguments) => exit(restore::everything(arguments)),
+        Command::Setup(setup) => service::set_up(setup).map(|()| ExitCode::SUCCESS),
         Command::Healthcheck(console) => operator::healthcheck(console),
         Command::Admin(admin) => operator::admin(admin, &SERVER_COMMANDS),
         Command::Completions { shell } => manual::print_completions(*shell),

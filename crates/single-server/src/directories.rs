@@ -40,6 +40,7 @@ use discovery::Contents;
 pub(crate) use discovery::other_store;
 use histories::Histories;
 pub use histories::check_one_history;
+pub(crate) use merging::check_apart_from_stores;
 use records::Copies;
 use roster::Roster;
 pub(crate) use roster::{Directory, NewHistory, Presence};
@@ -160,7 +161,7 @@ impl Directories {
         let all = found.iter().map(|one| &one.directory);
         if all.clone().all(|one| one.presence == Presence::Missing) {
             for directory in all {
-                merging::check_apart_from_stores(&directory.path)?;
+                check_apart_from_stores(&directory.path)?;
             }
         }
         discovery::add_unconfigured(&mut found, state.as_deref());

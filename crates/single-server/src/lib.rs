@@ -14,11 +14,13 @@
 //!   The faults take effect in `cairn_gateway::faults`.
 //! - `restore` starts a server to fill it from a backup, for `cairn restore` and
 //!   `backup.restore_point`.
+//! - `service` is `cairn setup`, which installs the server as a service of systemd.
 
 mod composition;
 pub mod directories;
 pub mod replicas;
 pub mod restore;
+pub mod service;
 pub mod start;
 mod supervisor;
 pub mod test_controls;

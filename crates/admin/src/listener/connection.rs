@@ -243,8 +243,12 @@ fn close_after<B>(response: &mut Response<B>) {
 
 #[cfg(test)]
 mod tests {
+    use cairn_admin_api::peer::{self, Console, RESPONSE_TIMEOUT, Signer};
     use cairn_admin_api::status::Readiness;
-    use cairn_runtime::Metrics;
+    use cairn_policy::SecretKey;
+    use cairn_rpc::tls::{ConsoleTrust, Credentials, Tls};
+    use cairn_runtime::{Metrics, SystemClock};
+    use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType};
     use futures::future::{self, BoxFuture};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -304,6 +308,56 @@ mod tests {
         let read = tokio::time::timeout(HEAD_TIMEOUT / 2, stream.read_exact(&mut line));
         read.await.unwrap().unwrap();
         String::from_utf8_lossy(&line[9..]).into_owned()
+    }
+
+    /// Returns a new CA, the certificate of a gateway of `cluster` from it, and its key, all in PEM.
+    fn certificates(cluster: &str) -> [Vec<u8>; 3] {
+        let mut ca = CertificateParams::default();
+        ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        ca.distinguished_name.push(DnType::CommonName, "CA");
+        let ca_key = KeyPair::generate().unwrap();
+        let ca_pem = ca.self_signed(&ca_key).unwrap().pem();
+        let mut own = CertificateParams::default();
+        let name = format!("cairn://{cluster}/gateway/a");
+        own.subject_alt_names = vec![SanType::URI(name.try_into().unwrap())];
+        let key = KeyPair::generate().unwrap();
+        let own = own.signed_by(&key, &Issuer::new(ca, ca_key)).unwrap();
+        [ca_pem, own.pem(), key.serialize_pem()].map(String::into_bytes)
+    }
+
+    #[tokio::test]
+    async fn one_port_serves_plain_http_and_tls_for_clients_of_its_cluster() {
+        let tasks = Tasks::new();
+        let [ca, certificate, key] = certificates("own");
+        let [other_ca, other_member, _] = certificates("other");
+        let secured = console();
+        secured.use_cluster_tls(Tls::new(Credentials::new(&ca, &certificate, &key).unwrap()));
+        // These pages never finish a handshake.
+        secured.mount(Arc::new(Semaphore::new(0)), 8);
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tasks.spawn("console", secured.serve(listener, AuditLog::default(), tasks.clone()));
+        let signer = Signer {
+            access_key: "root".to_owned(),
+            secret_key: SecretKey::new("secret"),
+            region: "eu-1".to_owned(),
+        };
+
+        for (ca, member, is_trusted) in [
+            (&ca, None, true),
+            (&ca, Some(&certificate), true),
+            (&other_ca, None, false),
+            (&ca, Some(&other_member), false),
+        ] {
+            let trust = ConsoleTrust::from_pem(ca, member.map(Vec::as_slice)).unwrap();
+            let console = Console::of_cluster(&address.to_string(), &trust).unwrap();
+            let now = SystemClock::shared().now();
+            match signer.send(&console, peer::get("/-/ready"), now, RESPONSE_TIMEOUT).await {
+                Ok(body) => assert!(is_trusted && body == "ready\n"),
+                Err(error) => assert!(!is_trusted && error.to_string().contains("no valid certificate"), "{error}"),
+            }
+        }
+        assert_eq!(status(&mut get(address, "/-/ready").await).await, "200");
     }
 
     #[tokio::test]

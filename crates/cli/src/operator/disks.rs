@@ -78,6 +78,14 @@ fn confirm(check: Result<DiskCheck>) -> Result<()> {
     let Some(warning) = check.ok().and_then(|check| check.warning) else {
         return Ok(());
     };
+    confirm_warning(&warning)
+}
+
+/// Shows a warning about a directory. In a terminal, also waits for the operator's decision.
+///
+/// # Errors
+/// When the operator does not agree.
+pub fn confirm_warning(warning: &str) -> Result<()> {
     report_line(&format!("warning: {warning}"));
     if io::stdin().is_terminal() && io::stderr().is_terminal() {
         report_line("Use it anyway? Type yes or no.");

@@ -83,7 +83,7 @@ pub(super) fn merge(roster: &Roster, found: &[Contents], replaces_lost: bool) ->
 }
 
 /// Refuses a new store above or inside another one. Blocks.
-pub(super) fn check_apart_from_stores(path: &Path) -> Result<()> {
+pub(crate) fn check_apart_from_stores(path: &Path) -> Result<()> {
     let is_store = |path: &PathBuf| {
         let label = path.join(super::DISK).join(cairn_storage::label::FILE_NAME);
         path.join(roster::FILE).exists() || label.exists()

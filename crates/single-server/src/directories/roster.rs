@@ -170,6 +170,14 @@ impl Roster {
         Ok(written.err())
     }
 
+    /// Removes the witness, if the state directory has one. Blocks.
+    pub(crate) fn remove_witness(&self, state: &Path) -> io::Result<()> {
+        match fs::remove_file(self.witness_file(state)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        }
+    }
+
     pub(super) fn encode(&self) -> Vec<u8> {
         serde_json::to_vec_pretty(self).expect("a roster has only strings for keys")
     }
@@ -233,7 +241,7 @@ impl Directory {
     }
 
     /// Whether the directory is known to hold a disk or a replica.
-    pub(super) fn has_label(&self) -> bool {
+    pub(crate) fn has_label(&self) -> bool {
         self.disk.is_some() || self.replica.is_some()
     }
 

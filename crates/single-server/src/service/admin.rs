@@ -1,0 +1,66 @@
+//! Calls to the running service. They run this program's own commands, so they have the same checks and messages.
+
+use std::ffi::OsStr;
+use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use cairn_admin_api::status::ClusterStatus;
+use cairn_cli::local_server::local_address;
+use cairn_config::Config;
+use serde::de::{DeserializeOwned, IgnoredAny};
+
+/// Console of the service. All methods block.
+pub(super) struct LocalAdmin(SocketAddr);
+
+impl LocalAdmin {
+    pub(super) fn of(config: &Config) -> Self {
+        Self(local_address(config.console.address))
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        let output = self.command(&["healthcheck"]).output();
+        output.is_ok_and(|output| output.status.success())
+    }
+
+    pub(super) fn status(&self) -> Result<ClusterStatus> {
+        self.query(&["admin", "status", "--json"])
+    }
+
+    /// Whether the store has no bucket, user or account.
+    pub(super) fn is_unused(&self) -> Result<bool> {
+        for noun in ["bucket", "user", "account"] {
+            let listed: Vec<IgnoredAny> = self.query(&["admin", noun, "list", "--json"])?;
+            if !listed.is_empty() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    pub(super) fn add_disk(&self, directory: &Path) -> Result<()> {
+        let arguments = ["admin".as_ref(), "add-disk".as_ref(), directory.as_os_str()];
+        let status = self.command(&arguments).status().context("cannot run `cairn admin`")?;
+        ensure!(status.success(), "cannot add {} to the store", directory.display());
+        Ok(())
+    }
+
+    /// Returns the JSON that a command prints. The exit code is ignored, because a status with problems has 2.
+    fn query<T: DeserializeOwned>(&self, arguments: &[&str]) -> Result<T> {
+        let output = self.command(arguments).output().context("cannot run `cairn admin`")?;
+        serde_json::from_slice(&output.stdout).ok().with_context(|| {
+            let reason = String::from_utf8_lossy(&output.stderr);
+            format!("`cairn {}` has failed: {}", arguments.join(" "), reason.trim())
+        })
+    }
+
+    /// Creates a command that finds the keys of the service, whatever the operator's variables are.
+    fn command(&self, arguments: &[impl AsRef<OsStr>]) -> Command {
+        let mut command = Command::new("/proc/self/exe");
+        command.arg0("cairn").env_clear().args(arguments);
+        command.arg(format!("--console-address={}", self.0));
+        command
+    }
+}
