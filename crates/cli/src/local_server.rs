@@ -31,7 +31,10 @@ impl LocalServer {
         let environment = Environment::of_process()?;
         let installed = Path::new(installed::CONFIG_FILE);
         let is_installed = installed.exists() && !Path::new(installed::CLUSTER_DIRECTORY).exists();
-        if file.is_none() && is_installed && service_keys(installed::KEYS_FILE, &environment).is_some() {
+        if file.is_none()
+            && is_installed
+            && service_keys(installed::KEYS_FILE, &environment).is_some()
+        {
             match Self::load(Some(installed), environment.clone()) {
                 Ok(server) => return Ok(server),
                 // The service may still run with the former content of the file.

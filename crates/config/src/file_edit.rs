@@ -23,8 +23,14 @@ pub fn with_setting(text: &str, section: &str, key: &str, value: &str) -> Result
         changed.replace_range(entry.value.span(), value);
     } else if let Some(found) = found {
         let first_line = toml_file::line_around(&text, found.offset);
-        let has_header = text.get(first_line.clone()).is_some_and(|line| line.trim_start().starts_with('['));
-        let prefix = if has_header { String::new() } else { format!("{section}.") };
+        let has_header = text
+            .get(first_line.clone())
+            .is_some_and(|line| line.trim_start().starts_with('['));
+        let prefix = if has_header {
+            String::new()
+        } else {
+            format!("{section}.")
+        };
         changed.insert_str(first_line.end, &format!("\n{prefix}{key} = {value}"));
     } else {
         changed = format!("{text}\n[{section}]\n{key} = {value}\n");
@@ -40,8 +46,14 @@ mod tests {
     #[test]
     fn setting_is_replaced_or_added_and_all_else_stays() {
         for (text, expected) in [
-            ("[a]\n# why\nk = [\n 1,\n] # more\n", "[a]\n# why\nk = 7 # more\n"),
-            ("[b]\nk = 1\n[a] # c\n#k = 2\n", "[b]\nk = 1\n[a] # c\nk = 7\n#k = 2\n"),
+            (
+                "[a]\n# why\nk = [\n 1,\n] # more\n",
+                "[a]\n# why\nk = 7 # more\n",
+            ),
+            (
+                "[b]\nk = 1\n[a] # c\n#k = 2\n",
+                "[b]\nk = 1\n[a] # c\nk = 7\n#k = 2\n",
+            ),
             ("[a]\nk = 127.0.0.1:9000\n", "[a]\nk = 7\n"),
             ("a.j = 1", "a.j = 1\na.k = 7"),
             ("[b]\nk = 1", "[b]\nk = 1\n[a]\nk = 7\n"),

@@ -77,7 +77,10 @@ impl RootCredentials {
             .state_directory()
             .map(|state| state.join(GENERATED_FILE));
         let of_cluster = [PathBuf::from(installed::CLUSTER_KEYS_FILE)];
-        let files = of_cluster.into_iter().chain(generated).chain([installed::KEYS_FILE.into()]);
+        let files = of_cluster
+            .into_iter()
+            .chain(generated)
+            .chain([installed::KEYS_FILE.into()]);
         files
             .filter_map(|file| read_pair_file(&file).ok())
             .collect()

@@ -339,11 +339,22 @@ impl Directories {
 /// first. Changes nothing. Blocks.
 pub fn with_added(config: &Config) -> Vec<PathBuf> {
     let mut config = config.clone();
-    let found = config.set_mode(Mode::Serve).ok().and_then(|()| Directories::discover(&config).ok());
-    let used = found.iter().flat_map(Directories::expected).filter(|one| one.is_present());
+    let found = config
+        .set_mode(Mode::Serve)
+        .ok()
+        .and_then(|()| Directories::discover(&config).ok());
+    let used = found
+        .iter()
+        .flat_map(Directories::expected)
+        .filter(|one| one.is_present());
     let mut paths: Vec<PathBuf> = used.map(|one| one.path.clone()).collect();
-    let named = config.data_directories().iter().chain(&config.serve.meta_directories);
-    let others: Vec<&PathBuf> = named.filter(|path| !paths.contains(&canonical(path))).collect();
+    let named = config
+        .data_directories()
+        .iter()
+        .chain(&config.serve.meta_directories);
+    let others: Vec<&PathBuf> = named
+        .filter(|path| !paths.contains(&canonical(path)))
+        .collect();
     paths.extend(others.into_iter().cloned());
     paths
 }

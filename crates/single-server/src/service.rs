@@ -71,7 +71,8 @@ fn install(plan: &SetupPlan) -> Result<RootCredentials> {
     rustix::process::umask(Mode::WGRP | Mode::WOTH);
     let user = ServiceUser::find_or_create()?;
     // A server that went on with its former settings would look up to date after an interruption.
-    if plan.is_installed && (plan.is_new || !plan.files.is_empty()) {
+    let has_changes = plan.is_new || !plan.files.is_empty() || !Path::new(KEYS_FILE).exists();
+    if plan.is_installed && has_changes {
         systemctl(&["stop", "cairn"])?;
     }
     if let Some(former) = &plan.unused_store {
@@ -124,9 +125,19 @@ fn summary(config: &Config, keys: &RootCredentials, status: &ClusterStatus) -> S
         format!("Access key: {}", keys.access_key),
         format!("Secret key: {}", keys.secret_key.expose()),
     ];
-    lines.extend(safety_lines(status).iter().map(|line| format!("Store: {line}")));
-    let key_file = status.server.as_ref().and_then(|server| server.master_key_source.as_ref());
-    lines.extend(key_file.map(|file| format!("Back up: {file}; without this master key, no object can be read")));
+    lines.extend(
+        safety_lines(status)
+            .iter()
+            .map(|line| format!("Store: {line}")),
+    );
+    let key_file = status
+        .server
+        .as_ref()
+        .and_then(|server| server.master_key_source.as_ref());
+    lines
+        .extend(key_file.map(|file| {
+            format!("Back up: {file}; without this master key, no object can be read")
+        }));
     lines.push(if status.problems.is_empty() {
         "Ready.".to_owned()
     } else {

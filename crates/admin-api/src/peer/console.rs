@@ -62,7 +62,11 @@ impl From<SocketAddr> for Console {
         let url = format!("http://{address}");
         let endpoint = url.parse().expect("a socket address is an authority");
         let client = HttpClient::with_tls(endpoint, None).expect("the scheme is http");
-        Self { url, client, has_cluster_tls: false }
+        Self {
+            url,
+            client,
+            has_cluster_tls: false,
+        }
     }
 }
 

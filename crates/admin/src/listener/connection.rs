@@ -146,7 +146,10 @@ impl Connection {
 
     /// Performs a handshake with the cluster's certificate if the client requests it, and otherwise with that of the
     /// pages. Also returns the version of TLS.
-    async fn accept_tls(&self, stream: TcpStream) -> io::Result<(Box<dyn Transport>, &'static str)> {
+    async fn accept_tls(
+        &self,
+        stream: TcpStream,
+    ) -> io::Result<(Box<dyn Transport>, &'static str)> {
         let handshake = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
         let cluster = self.console.cluster_tls.get();
         let config = cluster.and_then(|tls| tls.console_server(&handshake.client_hello()));
@@ -156,7 +159,9 @@ impl Connection {
                 Ok((stream, "1.3"))
             }
             (None, Some(mounted)) => mounted.pages.accept_tls(handshake).await,
-            (None, None) => Err(io::Error::other("the process has no certificate for this client")),
+            (None, None) => Err(io::Error::other(
+                "the process has no certificate for this client",
+            )),
         }
     }
 
@@ -248,8 +253,8 @@ mod tests {
     use cairn_policy::SecretKey;
     use cairn_rpc::tls::{ConsoleTrust, Credentials, Tls};
     use cairn_runtime::{Metrics, SystemClock};
-    use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType};
     use futures::future::{self, BoxFuture};
+    use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
@@ -336,7 +341,10 @@ mod tests {
         secured.mount(Arc::new(Semaphore::new(0)), 8);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        tasks.spawn("console", secured.serve(listener, AuditLog::default(), tasks.clone()));
+        tasks.spawn(
+            "console",
+            secured.serve(listener, AuditLog::default(), tasks.clone()),
+        );
         let signer = Signer {
             access_key: "root".to_owned(),
             secret_key: SecretKey::new("secret"),
@@ -352,9 +360,15 @@ mod tests {
             let trust = ConsoleTrust::from_pem(ca, member.map(Vec::as_slice)).unwrap();
             let console = Console::of_cluster(&address.to_string(), &trust).unwrap();
             let now = SystemClock::shared().now();
-            match signer.send(&console, peer::get("/-/ready"), now, RESPONSE_TIMEOUT).await {
+            match signer
+                .send(&console, peer::get("/-/ready"), now, RESPONSE_TIMEOUT)
+                .await
+            {
                 Ok(body) => assert!(is_trusted && body == "ready\n"),
-                Err(error) => assert!(!is_trusted && error.to_string().contains("no valid certificate"), "{error}"),
+                Err(error) => assert!(
+                    !is_trusted && error.to_string().contains("no valid certificate"),
+                    "{error}"
+                ),
             }
         }
         assert_eq!(status(&mut get(address, "/-/ready").await).await, "200");

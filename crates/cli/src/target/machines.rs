@@ -27,10 +27,14 @@ const FILE_LEN_MAX: u64 = 1024 * 1024;
 pub(super) fn of_directory(directory: &Path) -> Result<AdminClient> {
     let read = |name: &str| {
         let path = directory.join(name);
-        text::read_file(&path, FILE_LEN_MAX).with_context(|| format!("cannot read {}", path.display()))
+        text::read_file(&path, FILE_LEN_MAX)
+            .with_context(|| format!("cannot read {}", path.display()))
     };
     let members = read("members").with_context(|| {
-        format!("{} is not a directory of `cairn-cluster init`", directory.display())
+        format!(
+            "{} is not a directory of `cairn-cluster init`",
+            directory.display()
+        )
     })?;
     let trust = ConsoleTrust::from_pem(read("ca.crt")?.as_bytes(), None)
         .with_context(|| format!("cannot use ca.crt in {}", directory.display()))?;
@@ -44,7 +48,11 @@ pub(super) fn of_directory(directory: &Path) -> Result<AdminClient> {
     let gateways = gateways.iter().map(|host| (host.as_str(), GATEWAY_PORT));
     let members = members.split_whitespace().map(|host| (host, META_PORT));
     let consoles = secure_consoles(gateways.chain(members), &trust)?;
-    ensure!(!consoles.is_empty(), "{} names no machine", directory.join("members").display());
+    ensure!(
+        !consoles.is_empty(),
+        "{} names no machine",
+        directory.join("members").display()
+    );
     Ok(AdminClient {
         consoles,
         signers: vec![signer(keys, text::trim(&region))],
@@ -63,14 +71,20 @@ pub(super) fn of_member(
 ) -> Option<AdminClient> {
     let [gateway, meta, storage] = ["gateway", "meta", "storage"].map(|role| {
         let file = settings.join(format!("{role}.toml"));
-        let config = file.exists().then(|| Config::load(Some(&file), environment))?;
+        let config = file
+            .exists()
+            .then(|| Config::load(Some(&file), environment))?;
         config.map_err(|error| warn(&error.into())).ok()
     });
     let config = gateway.as_ref().or(meta.as_ref()).or(storage.as_ref())?;
     let own = gateway.iter().chain(&meta);
     let own = own.map(|role| Console::from(local_address(role.console.address)));
-    let port_of = |role: Option<&Config>, default| role.map_or(default, |role| role.console.address.port());
-    let ports = [port_of(gateway.as_ref(), GATEWAY_PORT), port_of(meta.as_ref(), META_PORT)];
+    let port_of =
+        |role: Option<&Config>, default| role.map_or(default, |role| role.console.address.port());
+    let ports = [
+        port_of(gateway.as_ref(), GATEWAY_PORT),
+        port_of(meta.as_ref(), META_PORT),
+    ];
     let others = other_members(config, ports).inspect_err(warn);
     let consoles: Vec<Console> = own.chain(others.unwrap_or_default()).collect();
     (!consoles.is_empty()).then(|| AdminClient {
@@ -85,21 +99,31 @@ fn other_members(config: &Config, ports: [u16; 2]) -> Result<Vec<Console>> {
     if !config.tls.is_enabled() {
         return Ok(Vec::new());
     }
-    let read = |file: &Path| fs::read(file).with_context(|| format!("cannot read {}", file.display()));
+    let read =
+        |file: &Path| fs::read(file).with_context(|| format!("cannot read {}", file.display()));
     let certificate = read(&config.tls.certificate_file)?;
     let trust = ConsoleTrust::from_pem(&read(&config.tls.ca_file)?, Some(&certificate))?;
     let members = config.members()?;
-    let others = members.iter().filter(|member| member.name != config.node.name);
+    let others = members
+        .iter()
+        .filter(|member| member.name != config.node.name);
     let hosts = others.filter_map(|member| Some(member.address.rsplit_once(':')?.0));
-    let addresses = ports.into_iter().flat_map(|port| hosts.clone().map(move |host| (host, port)));
+    let addresses = ports
+        .into_iter()
+        .flat_map(|port| hosts.clone().map(move |host| (host, port)));
     secure_consoles(addresses, &trust)
 }
 
 /// Returns the machines that have a gateway's certificate from the directory, in the order of their names. Blocks.
 fn packed_gateways(directory: &Path) -> Vec<String> {
-    let entries = fs::read_dir(directory.join("gateway")).into_iter().flatten().flatten();
+    let entries = fs::read_dir(directory.join("gateway"))
+        .into_iter()
+        .flatten()
+        .flatten();
     let packed = entries.filter(|entry| entry.path().is_dir());
-    let mut names: Vec<String> = packed.filter_map(|entry| entry.file_name().into_string().ok()).collect();
+    let mut names: Vec<String> = packed
+        .filter_map(|entry| entry.file_name().into_string().ok())
+        .collect();
     names.sort();
     names
 }
@@ -132,8 +156,13 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         for line in ["init", "issue --role gateway --node b"] {
             let line = format!("cairn admin ca {line} --directory");
-            let words = line.split(' ').map(OsString::from).chain([directory.path().into()]);
-            let Command::Admin(admin) = Arguments::of_words(words.collect(), false).unwrap().command else {
+            let words = line
+                .split(' ')
+                .map(OsString::from)
+                .chain([directory.path().into()]);
+            let Command::Admin(admin) =
+                Arguments::of_words(words.collect(), false).unwrap().command
+            else {
                 panic!("{line}");
             };
             let AdminCommand::Ca(ca) = admin.command else {
@@ -158,7 +187,10 @@ mod tests {
         fs::write(directory.path().join("region"), "eu-1\n").unwrap();
         let client = of_directory(directory.path()).unwrap();
         assert_eq!(client.signers[0].region, "eu-1");
-        assert_eq!(urls(&client), "https://b:9001 https://a:9102 https://b:9102");
+        assert_eq!(
+            urls(&client),
+            "https://b:9001 https://a:9102 https://b:9102"
+        );
 
         fs::remove_file(directory.path().join("ca.crt")).unwrap();
         let error = of_directory(directory.path()).unwrap_err().to_string();
@@ -189,6 +221,9 @@ mod tests {
 
         add_role("meta", 7102);
         fs::write(path.join("gateway.toml"), "[broken").unwrap();
-        assert_eq!(urls(&client().unwrap()), "http://127.0.0.1:7102 https://a:9001 https://a:7102");
+        assert_eq!(
+            urls(&client().unwrap()),
+            "http://127.0.0.1:7102 https://a:9001 https://a:7102"
+        );
     }
 }

@@ -42,18 +42,34 @@ impl LocalAdmin {
 
     pub(super) fn add_disk(&self, directory: &Path) -> Result<()> {
         let arguments = ["admin".as_ref(), "add-disk".as_ref(), directory.as_os_str()];
-        let status = self.command(&arguments).status().context("cannot run `cairn admin`")?;
-        ensure!(status.success(), "cannot add {} to the store", directory.display());
+        let status = self
+            .command(&arguments)
+            .status()
+            .context("cannot run `cairn admin`")?;
+        ensure!(
+            status.success(),
+            "cannot add {} to the store",
+            directory.display()
+        );
         Ok(())
     }
 
     /// Returns the JSON that a command prints. The exit code is ignored, because a status with problems has 2.
     fn query<T: DeserializeOwned>(&self, arguments: &[&str]) -> Result<T> {
-        let output = self.command(arguments).output().context("cannot run `cairn admin`")?;
-        serde_json::from_slice(&output.stdout).ok().with_context(|| {
-            let reason = String::from_utf8_lossy(&output.stderr);
-            format!("`cairn {}` has failed: {}", arguments.join(" "), reason.trim())
-        })
+        let output = self
+            .command(arguments)
+            .output()
+            .context("cannot run `cairn admin`")?;
+        serde_json::from_slice(&output.stdout)
+            .ok()
+            .with_context(|| {
+                let reason = String::from_utf8_lossy(&output.stderr);
+                format!(
+                    "`cairn {}` has failed: {}",
+                    arguments.join(" "),
+                    reason.trim()
+                )
+            })
     }
 
     /// Creates a command that finds the keys of the service, whatever the operator's variables are.

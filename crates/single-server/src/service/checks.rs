@@ -15,7 +15,17 @@ use rustix::fs::Access;
 use crate::directories::{DISK, check_apart_from_stores, ellipsis};
 
 /// Directories that the service cannot write to, that systemd empties, or that hold the keys.
-const RESERVED: [&str; 9] = ["/boot", "/dev", "/efi", "/etc", "/run/user", "/tmp", "/usr", "/var/tmp", STATE_DIRECTORY];
+const RESERVED: [&str; 9] = [
+    "/boot",
+    "/dev",
+    "/efi",
+    "/etc",
+    "/run/user",
+    "/tmp",
+    "/usr",
+    "/var/tmp",
+    STATE_DIRECTORY,
+];
 
 /// Lowest port on which the service may listen.
 const PORT_MIN: u16 = 1024;
@@ -27,11 +37,18 @@ pub(super) fn expand(typed: &[PathBuf]) -> Result<Vec<PathBuf>> {
         let path = canonical(&path);
         let shown = path.display();
         ensure!(
-            path.to_str().is_some_and(|text| !text.contains(char::is_control)),
+            path.to_str()
+                .is_some_and(|text| !text.contains(char::is_control)),
             "{shown} must be UTF-8, without control characters"
         );
-        if let Some(other) = paths.iter().find(|other| other.starts_with(&path) || path.starts_with(other)) {
-            bail!("{shown} overlaps with {}: name one directory for each disk", other.display());
+        if let Some(other) = paths
+            .iter()
+            .find(|other| other.starts_with(&path) || path.starts_with(other))
+        {
+            bail!(
+                "{shown} overlaps with {}: name one directory for each disk",
+                other.display()
+            );
         }
         paths.push(path);
     }
@@ -41,7 +58,10 @@ pub(super) fn expand(typed: &[PathBuf]) -> Result<Vec<PathBuf>> {
 /// Checks that the service could write to a directory.
 pub(super) fn check_place(path: &Path) -> Result<()> {
     if let Some(reserved) = RESERVED.iter().find(|reserved| path.starts_with(reserved)) {
-        bail!("the service cannot keep data below {reserved}: name a directory such as /srv/cairn instead of {}", path.display());
+        bail!(
+            "the service cannot keep data below {reserved}: name a directory such as /srv/cairn instead of {}",
+            path.display()
+        );
     }
     Ok(())
 }
@@ -51,7 +71,10 @@ pub(super) fn check_empty(path: &Path) -> Result<()> {
     let shown = path.display();
     check_apart_from_stores(path)?;
     ensure!(
-        !path.join(DISK).join(cairn_storage::label::FILE_NAME).exists(),
+        !path
+            .join(DISK)
+            .join(cairn_storage::label::FILE_NAME)
+            .exists(),
         "{shown} holds a store that the service does not use: name empty directories. To serve that store, give its \
          directories to the user cairn, list them in {CONFIG_FILE}, and put its master key into {STATE_DIRECTORY}"
     );
@@ -59,15 +82,23 @@ pub(super) fn check_empty(path: &Path) -> Result<()> {
         Ok(entries) => {
             let mut names = entries.flatten().map(|entry| entry.file_name());
             if let Some(name) = names.find(|name| name != "lost+found") {
-                bail!("{shown} contains {}: name an empty directory, such as {shown}/cairn", name.display());
+                bail!(
+                    "{shown} contains {}: name an empty directory, such as {shown}/cairn",
+                    name.display()
+                );
             }
             path
         }
         Err(error) if error.kind() == ErrorKind::NotFound => path.parent().unwrap_or(path),
         Err(error) => return Err(error).with_context(|| format!("cannot use {shown}")),
     };
-    ensure!(existing.is_dir(), "{} does not exist: mount the disk, or correct {shown}", existing.display());
-    rustix::fs::access(existing, Access::WRITE_OK).with_context(|| format!("cannot write to {}", existing.display()))
+    ensure!(
+        existing.is_dir(),
+        "{} does not exist: mount the disk, or correct {shown}",
+        existing.display()
+    );
+    rustix::fs::access(existing, Access::WRITE_OK)
+        .with_context(|| format!("cannot write to {}", existing.display()))
 }
 
 /// Describes the first two directories that would fail together.
@@ -99,7 +130,10 @@ pub(super) fn check_ports(s3: SocketAddr, console: SocketAddr, own: &[u16]) -> R
         if own.contains(&address.port()) {
             address.set_port(0);
         } else {
-            ensure!(address.port() >= PORT_MIN, "the service cannot listen on {shown}: choose a port from {PORT_MIN} on ({option})");
+            ensure!(
+                address.port() >= PORT_MIN,
+                "the service cannot listen on {shown}: choose a port from {PORT_MIN} on ({option})"
+            );
         }
         TcpListener::bind(address).map_err(|error| cannot_listen(error, &shown, option))?;
     }

@@ -7,7 +7,7 @@ use anyhow::{Result, bail, ensure};
 use cairn_cli::arguments::SetupArguments;
 use cairn_cli::operator::confirm_warning;
 use cairn_config::Config;
-use cairn_config::installed::{CONFIG_FILE, VARIABLES_FILE};
+use cairn_config::installed::{CONFIG_FILE, KEYS_FILE, VARIABLES_FILE};
 use cairn_startup::system::paths::canonical;
 use cairn_types::mode::Mode;
 
@@ -54,13 +54,14 @@ impl SetupPlan {
         let mut settings = ServiceSettings::read()?;
         let config = settings.effective.clone();
         let admin = LocalAdmin::of(&config);
-        let is_ready = system::wait_until_ready(&admin).is_ok();
+        let responds = system::wait_until_ready(&admin).is_ok() && Path::new(KEYS_FILE).exists();
         let known = known_directories(&config, arguments)?;
         ensure!(
             known.is_empty() || unit != Unit::Missing,
             "{CONFIG_FILE} names a store that no service `cairn` runs: move that file aside if it is no longer used"
         );
-        let is_new = known.is_empty() || is_unused_store_of_package(&settings, &known, &named, is_ready.then_some(&admin))?;
+        let is_new = known.is_empty()
+            || is_unused_store_of_package(&settings, &known, &named, responds.then_some(&admin))?;
         ensure!(
             is_new || !arguments.no_start,
             "the service has a store already: leave out --no-start, or stop the service and rename its directories"
@@ -72,7 +73,11 @@ impl SetupPlan {
             system::check_reachable(path)?;
         }
         let present_text = settings.text.clone();
-        set_addresses(&mut settings, arguments, system::is_running()? && !known.is_empty())?;
+        set_addresses(
+            &mut settings,
+            arguments,
+            system::is_running()? && !known.is_empty(),
+        )?;
         if is_new {
             settings.recommend()?;
         }
@@ -88,7 +93,8 @@ impl SetupPlan {
         if is_new || settings.text != present_text {
             files.push((CONFIG_FILE.into(), settings.text));
         }
-        files.retain(|(path, text)| !fs::read_to_string(path).is_ok_and(|present| present == *text));
+        files
+            .retain(|(path, text)| !fs::read_to_string(path).is_ok_and(|present| present == *text));
         Ok(Self {
             change,
             is_new,
@@ -114,7 +120,7 @@ fn known_directories(config: &Config, arguments: &SetupArguments) -> Result<Vec<
 }
 
 /// Whether the service has the store that the package has created, and nobody has set it up or used it. `admin` is
-/// `None` unless the server is ready.
+/// `None` unless the server is ready, and its keys are known.
 fn is_unused_store_of_package(
     settings: &ServiceSettings,
     known: &[Directory],
@@ -136,7 +142,11 @@ fn is_unused_store_of_package(
 }
 
 /// Checks the addresses that the service is going to have, and sets those that differ.
-fn set_addresses(settings: &mut ServiceSettings, arguments: &SetupArguments, is_listening: bool) -> Result<()> {
+fn set_addresses(
+    settings: &mut ServiceSettings,
+    arguments: &SetupArguments,
+    is_listening: bool,
+) -> Result<()> {
     let present_s3 = settings.effective.s3.address;
     let present_console = settings.effective.console.address;
     let s3 = arguments.address.unwrap_or(present_s3);
@@ -157,7 +167,10 @@ fn check_new_store(config: &Config, named: &[PathBuf], arguments: &SetupArgument
     let mut config = config.clone();
     config.set_data_directories(named.to_vec());
     if let Some(used) = known_directories(&config, arguments)?.first() {
-        bail!("these directories have belonged to the store in {}: mount their disks, or name others", used.path.display());
+        bail!(
+            "these directories have belonged to the store in {}: mount their disks, or name others",
+            used.path.display()
+        );
     }
     checks::shared_disk(named).map_or(Ok(()), |warning| confirm_warning(&warning))
 }
@@ -165,7 +178,11 @@ fn check_new_store(config: &Config, named: &[PathBuf], arguments: &SetupArgument
 /// Decides what becomes of the service's store, and returns the named directories that are not part of it.
 fn compare(named: &[PathBuf], known: &[Directory], is_new: bool) -> Result<(Change, Vec<PathBuf>)> {
     let is_known = |path: &&PathBuf| known.iter().any(|directory| directory.path == **path);
-    let new: Vec<PathBuf> = named.iter().filter(|path| !is_known(path)).cloned().collect();
+    let new: Vec<PathBuf> = named
+        .iter()
+        .filter(|path| !is_known(path))
+        .cloned()
+        .collect();
     let mut used = known.iter().filter(|directory| directory.is_expected());
     if new.len() == named.len() {
         if let Some(directory) = used.next().or(known.first()).filter(|_| !is_new) {
@@ -177,9 +194,14 @@ fn compare(named: &[PathBuf], known: &[Directory], is_new: bool) -> Result<(Chan
         }
         return Ok((Change::NewStore, new));
     }
-    if let (Some(missing), Some(path)) = (used.find(|directory| !directory.is_present()), new.first()) {
+    if let (Some(missing), Some(path)) =
+        (used.find(|directory| !directory.is_present()), new.first())
+    {
         let missing = missing.path.display();
-        bail!("{missing} is missing: mount its disk, or run `cairn admin replace-disk {missing} --path {}`", path.display());
+        bail!(
+            "{missing} is missing: mount its disk, or run `cairn admin replace-disk {missing} --path {}`",
+            path.display()
+        );
     }
     Ok((Change::SameStore, new))
 }
@@ -192,9 +214,9 @@ fn notes(named: &[PathBuf], known: &[Directory], change: Change) -> Vec<String> 
             (_, true) if directory.is_removed => Some(format!(
                 "{path} was removed from the store, and stays out. `cairn admin add-disk` adds a disk there."
             )),
-            (_, false) if directory.is_expected() && !directory.is_for_metadata => {
-                Some(format!("{path} stays in the store. `cairn admin remove-disk` removes it."))
-            }
+            (_, false) if directory.is_expected() && !directory.is_for_metadata => Some(format!(
+                "{path} stays in the store. `cairn admin remove-disk` removes it."
+            )),
             _ => None,
         }
     };
@@ -212,7 +234,11 @@ mod tests {
         let directory = |letter: char| Directory {
             path: path(letter),
             is_removed: letter == 'r',
-            presence: if letter.is_uppercase() { Presence::Missing } else { Presence::Present },
+            presence: if letter.is_uppercase() {
+                Presence::Missing
+            } else {
+                Presence::Present
+            },
             ..Directory::default()
         };
         let named: Vec<PathBuf> = named.chars().map(path).collect();

@@ -26,9 +26,10 @@ pub(super) struct ServiceSettings {
 impl ServiceSettings {
     /// Reads the files that the unit names. Missing ones count as empty. Blocks.
     pub(super) fn read() -> Result<Self> {
-        let environment = Environment::from_pairs(&[("CAIRN_SERVE_STATE_DIRECTORY", STATE_DIRECTORY)])
-            .with_file(Path::new(KEYS_FILE))?
-            .with_file(Path::new(VARIABLES_FILE))?;
+        let environment =
+            Environment::from_pairs(&[("CAIRN_SERVE_STATE_DIRECTORY", STATE_DIRECTORY)])
+                .with_file(Path::new(KEYS_FILE))?
+                .with_file(Path::new(VARIABLES_FILE))?;
         Self::of(Path::new(CONFIG_FILE), environment)
     }
 
@@ -61,7 +62,9 @@ impl ServiceSettings {
         if key_file.as_os_str().is_empty() {
             key_file = state.join("master.key");
         }
-        if !self.in_file.is_set("cluster.master_key_file") && self.environment.get("MASTER_KEY").is_none() {
+        if !self.in_file.is_set("cluster.master_key_file")
+            && self.environment.get("MASTER_KEY").is_none()
+        {
             self.write("serve", "master_key_file", &key_file)?;
         }
         if !self.in_file.is_set("cluster.abort_uploads_after") {
@@ -109,7 +112,9 @@ mod tests {
         };
         let mut settings = read();
         settings.recommend().unwrap();
-        settings.set("serve", "directories", &["/mnt/a \"b\""]).unwrap();
+        settings
+            .set("serve", "directories", &["/mnt/a \"b\""])
+            .unwrap();
         fs::write(file, &settings.text).unwrap();
         read()
     }
@@ -122,9 +127,14 @@ mod tests {
         let config = &first.in_file;
         assert!(first.are_set_up());
         assert_eq!(config.data_directories(), [Path::new("/mnt/a \"b\"")]);
-        assert_eq!(config.cluster.master_key_file, Path::new("/state/master.key"));
+        assert_eq!(
+            config.cluster.master_key_file,
+            Path::new("/state/master.key")
+        );
         assert_eq!(config.s3.list_usable_buckets.forced(), Some(true));
-        assert!(config.is_set("cluster.abort_uploads_after") && config.is_set("console.public_metrics"));
+        assert!(
+            config.is_set("cluster.abort_uploads_after") && config.is_set("console.public_metrics")
+        );
         assert!(!config.is_set("backup.retention"));
         assert_eq!(set_up(&file).text, first.text);
     }

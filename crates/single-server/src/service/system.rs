@@ -19,7 +19,8 @@ const PACKAGE_UNIT: &str = include_str!("../../../../deploy/package/debian/cairn
 const UNIT_FILE: &str = "/etc/systemd/system/cairn.service";
 
 /// First line of the files that `cairn setup` writes for systemd.
-const HEADER: &str = "# Written by `cairn setup`. For changes of your own, run `systemctl edit cairn`.\n";
+const HEADER: &str =
+    "# Written by `cairn setup`. For changes of your own, run `systemctl edit cairn`.\n";
 
 /// Drop-in for a server with directories below `/home`.
 const HOME_FILE: &str = "/etc/systemd/system/cairn.service.d/home.conf";
@@ -59,7 +60,11 @@ impl Unit {
             text.contains(VARIABLES_FILE),
             "{path} is masked, or is a unit of your own: remove it if its server is no longer needed"
         );
-        Ok(if text.starts_with(HEADER) { Self::OfSetup } else { Self::OfPackage })
+        Ok(if text.starts_with(HEADER) {
+            Self::OfSetup
+        } else {
+            Self::OfPackage
+        })
     }
 
     /// Returns the files that systemd needs for a server with these directories, each with its text.
@@ -70,7 +75,10 @@ impl Unit {
             files.push((UNIT_FILE.into(), format!("{HEADER}{unit}")));
         }
         if directories.iter().any(|path| path.starts_with("/home")) {
-            files.push((HOME_FILE.into(), format!("{HEADER}[Service]\nProtectHome=no\n")));
+            files.push((
+                HOME_FILE.into(),
+                format!("{HEADER}[Service]\nProtectHome=no\n"),
+            ));
         }
         Ok(files)
     }
@@ -79,10 +87,12 @@ impl Unit {
 impl ServiceUser {
     pub(super) fn find_or_create() -> Result<Self> {
         if !user_exists() {
-            let options = "--system --user-group --home-dir /var/lib/cairn --shell /bin/false cairn";
+            let options =
+                "--system --user-group --home-dir /var/lib/cairn --shell /bin/false cairn";
             run(Command::new("useradd").args(options.split(' ')))?;
         }
-        let id = |option| anyhow::Ok(run(Command::new("id").args([option, "cairn"]))?.parse::<u32>()?);
+        let id =
+            |option| anyhow::Ok(run(Command::new("id").args([option, "cairn"]))?.parse::<u32>()?);
         Ok(Self {
             user: id("-u")?,
             group: id("-g")?,
@@ -128,7 +138,10 @@ pub(super) fn check_reachable(directory: &Path) -> Result<()> {
 
 /// Whether the service has a process now.
 pub(super) fn is_running() -> Result<bool> {
-    Ok(matches!(property("SubState")?.as_str(), "start" | "running" | "reload"))
+    Ok(matches!(
+        property("SubState")?.as_str(),
+        "start" | "running" | "reload"
+    ))
 }
 
 /// Starts the service, unless it runs.
@@ -157,7 +170,9 @@ pub(super) fn wait_until_ready(admin: &LocalAdmin) -> Result<()> {
     }
     let options = "--unit cairn --lines 5 --output cat --no-pager";
     let log = run(Command::new("journalctl").args(options.split(' '))).unwrap_or_default();
-    bail!("the service has stopped: remove the cause, and repeat the command. `journalctl --unit cairn` ends with:\n{log}")
+    bail!(
+        "the service has stopped: remove the cause, and repeat the command. `journalctl --unit cairn` ends with:\n{log}"
+    )
 }
 
 /// Runs `systemctl`, and returns its output.
@@ -171,12 +186,15 @@ fn property(name: &str) -> Result<String> {
 
 /// Returns the path of this program, provided that the service can run it.
 fn own_program() -> Result<String> {
-    let path = fs::canonicalize("/proc/self/exe").context("cannot find the file of this program")?;
+    let path =
+        fs::canonicalize("/proc/self/exe").context("cannot find the file of this program")?;
     let text = path.display().to_string();
     // Other characters have a meaning in a unit.
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/._-+".contains(letter);
     ensure!(
-        text.chars().all(is_plain) && !HIDDEN.iter().any(|hidden| path.starts_with(hidden)) && may_execute(&path)?,
+        text.chars().all(is_plain)
+            && !HIDDEN.iter().any(|hidden| path.starts_with(hidden))
+            && may_execute(&path)?,
         "the service cannot run {text}: install it with `sudo install {text} /usr/local/bin/cairn`, and run that copy"
     );
     Ok(text)
@@ -186,7 +204,10 @@ fn own_program() -> Result<String> {
 fn may_execute(path: &Path) -> Result<bool> {
     let user = if user_exists() { "cairn" } else { "nobody" };
     let mut command = Command::new("runuser");
-    let output = command.args(["-u", user, "--", "test", "-x"]).arg(path).output();
+    let output = command
+        .args(["-u", user, "--", "test", "-x"])
+        .arg(path)
+        .output();
     Ok(output.context("cannot run runuser")?.status.success())
 }
 
@@ -197,7 +218,13 @@ fn user_exists() -> bool {
 /// Runs a program that must succeed, and returns its output.
 fn run(command: &mut Command) -> Result<String> {
     let program = command.get_program().display().to_string();
-    let output = command.output().with_context(|| format!("cannot run {program}"))?;
-    ensure!(output.status.success(), "{program} has failed: {}", String::from_utf8_lossy(&output.stderr).trim());
+    let output = command
+        .output()
+        .with_context(|| format!("cannot run {program}"))?;
+    ensure!(
+        output.status.success(),
+        "{program} has failed: {}",
+        String::from_utf8_lossy(&output.stderr).trim()
+    );
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

@@ -21,7 +21,8 @@ impl Inspector {
             let Some(tls) = &self.tls else {
                 return Console::from(address);
             };
-            let has_format = timeout(FORMAT_TIMEOUT, self.meta.has_format(CONSOLE_TLS_VERSION)).await;
+            let has_format =
+                timeout(FORMAT_TIMEOUT, self.meta.has_format(CONSOLE_TLS_VERSION)).await;
             if matches!(has_format, Ok(Ok(false))) {
                 return Console::from(address);
             }

@@ -67,7 +67,8 @@ impl DirectoryContents {
 
     /// Whether a directory holds `disk`, and a command has brought it into service there.
     pub(super) fn has_added_disk(&self, disk: DiskId, path: &Path) -> bool {
-        self.labels.get(path) == Some(&disk) && self.list.entries().any(|entry| entry == (disk, path))
+        self.labels.get(path) == Some(&disk)
+            && self.list.entries().any(|entry| entry == (disk, path))
     }
 
     /// Opens the labelled directories for reading. Blocks.

@@ -53,7 +53,9 @@ async fn recorded_directories(process: &Process) -> Result<Vec<PathBuf>> {
     let config = &process.config;
     let mut recorded = Vec::new();
     for disk in &layout.topology().disks {
-        let is_own = layout.node(disk.node).is_some_and(|node| node.name == config.node.name);
+        let is_own = layout
+            .node(disk.node)
+            .is_some_and(|node| node.name == config.node.name);
         if let Some(site) = &disk.site
             && is_own
             && !layout.condition(disk.id).is_replaced()
