@@ -4,6 +4,7 @@
 The package is installed in a temporary copy of a minimal Debian, which is then booted in a container.
 """
 
+import json
 import shutil
 import tempfile
 import unittest
@@ -106,7 +107,7 @@ class DebianPackage(unittest.TestCase):
         s3 = self.client(system)
         pid = system.shell("systemctl show --value --property MainPID cairn").strip()
         self.assertRegex(system.shell(f"cat /proc/{pid}/status"), r"NoNewPrivs:\s1\nSeccomp:\s2")
-        self.assertRegex(system.shell(f"cat /proc/{pid}/mounts"), r"(?m)^\S+ / \S+ ro,")
+        self.assertRegex(system.shell(f"cat /proc/{pid}/mounts"), r"(?m)^\S+ /usr \S+ ro,")
         system.shell("systemctl reload cairn")
         s3.put_and_get()
         self.assertEqual(system.shell("systemctl show --value --property MainPID cairn").strip(), pid)
@@ -121,6 +122,63 @@ class DebianPackage(unittest.TestCase):
         self.assertNotEqual(system.shell("systemctl show --property MainPID cairn"), pid)
         self.assertNotEqual(system.shell(f"cat {CONFIG_FILE}"), self.default_config)
         s3.assert_stored(content)
+
+    def test_setup_replaces_the_unused_store_and_later_changes_only_what_differs(self) -> None:
+        system = self.boot()
+        self.client(system)
+        summary = system.shell("mkdir -p /srv/a /srv/b /opt/c; cairn setup /srv/a/cairn /srv/b/cairn")
+        s3 = self.client(system)
+        self.assertIn(f"Secret key: {s3.keys.partition(':')[2]}", summary)
+        self.assertNotIn("empty-store", system.shell("cairn admin status --json"))
+        self.assertIn('list_usable_buckets = "on"', system.shell(f"cat {CONFIG_FILE}"))
+        content = s3.put_and_get()
+
+        state = f"systemctl show --property MainPID cairn; cat {CONFIG_FILE}"
+        before = system.shell(state)
+        system.shell("cairn setup /srv/a/cairn /srv/b/cairn; cairn setup /srv/a/cairn /opt/c")
+        system.shell("cairn admin remove-disk /srv/a/cairn --wait")
+        self.assertEqual(system.shell(state), before)
+
+        # The restart shows that the list of disks needs no file, and `cairn admin` follows the console.
+        system.shell("cairn setup /srv/a/cairn /srv/b/cairn --console-address 127.0.0.1:9005")
+        status = json.loads(system.shell("cairn admin status --json || [ $? -eq 2 ]"))
+        directories = {directory["path"]: directory["is_present"] for directory in status["server"]["directories"]}
+        self.assertEqual(directories, {"/srv/b/cairn": True, "/opt/c": True})
+        s3.assert_stored(content)
+
+    def test_setup_refuses_mistakes_and_a_store_in_use_without_a_change(self) -> None:
+        system = self.boot()
+        s3 = self.client(system)
+        state = f"systemctl show --property MainPID cairn; cat {CONFIG_FILE}; find /srv"
+
+        def assert_refused(arguments: str, reason: str) -> None:
+            before = system.shell(state)
+            self.assertIn(reason, system.shell(f"if cairn setup {arguments} 2>&1; then exit 1; fi"))
+            self.assertEqual(system.shell(state), before)
+
+        system.shell("mkdir -p /srv/full/photos; mkdir -m 700 /srv/private")
+        assert_refused("/srv/new /srv/full", "contains photos")
+        assert_refused("/srv/typo/cairn", "does not exist")
+        assert_refused("/srv/private/cairn", "may not enter")
+        assert_refused("/tmp/cairn", "cannot keep data")
+        assert_refused("/srv/new --address :9001", "different ports")
+        content = s3.put_and_get()
+        assert_refused("/srv/new", "may be in use")
+        system.shell("cairn setup /var/lib/cairn")
+        self.assertNotIn("list_usable_buckets", system.shell(f"cat {CONFIG_FILE}"))
+        s3.assert_stored(content)
+
+    def test_setup_installs_the_service_without_the_package(self) -> None:
+        system = self.boot()
+        self.client(system)
+        system.shell("""
+            install /usr/bin/cairn /usr/local/bin; dpkg --purge cairn; userdel cairn; rm -r /var/lib/cairn*
+            umask 077; /usr/local/bin/cairn setup /srv/cairn --address :9000
+        """)
+        keys = system.shell(f'. {KEYS_FILE}; printf %s "$CAIRN_ROOT_ACCESS_KEY:$CAIRN_ROOT_SECRET_KEY"')
+        S3(system.port, keys).put_and_get()
+        self.assertIn("apart from the disks", system.shell("/usr/local/bin/cairn admin status"))
+        self.assertEqual(system.shell("systemctl is-enabled cairn"), "enabled\n")
 
     def test_data_survives_removal_and_purge(self) -> None:
         system = self.boot()

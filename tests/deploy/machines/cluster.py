@@ -112,6 +112,22 @@ class Cluster(MachineTest):
         self.assertGreater(len(capture.payloads[9101]), 1024)
         self.assertGreater(len(capture.payloads[9201]), LARGE)
 
+    def test_03_admin_commands_use_tls_and_try_the_machines_in_turn(self) -> None:
+        admin = "CAIRN_CLUSTER=~/my-cluster cairn admin"
+        with Capture() as capture:
+            user = self.operate(f"{admin} user add carol; {admin} activity --json >/dev/null")
+        self.assertIn("carol", user)
+        self.assertEqual(capture.ports_with(b"/admin/v1/"), set())
+        self.assertLessEqual({9001, 9102, 9202}, capture.ports_with(b"cairn-admin"))
+
+        self.three[0].shell("systemctl stop cairn-gateway cairn-meta")
+        self.assertIn("carol", self.operate(f"{admin} user list"))
+        self.assertIn("carol", self.three[0].shell("cairn admin user list"))
+        self.three[0].shell("systemctl start cairn-gateway cairn-meta; cairn-cluster wait")
+
+        stranger = "cairn-cluster init ~/stranger cairn1; cairn admin --cluster ~/stranger status"
+        self.assertIn("no valid certificate of this cluster", self.refusal(stranger))
+
     def test_04_mistakes_of_the_operator_change_nothing(self) -> None:
         checksums = "cat ~/my-cluster/{ca.key,master.key}; ssh cairn1 'find /etc/cairn -type f | sort | xargs cksum'"
         before = self.operate(checksums)

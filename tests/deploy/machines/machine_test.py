@@ -71,4 +71,4 @@ class MachineTest(unittest.TestCase):
         return self.operate(f"if ({script}) 2>&1; then exit 1; fi")
 
     def status(self) -> dict[str, Any]:
-        return json.loads(self.three[0].shell("cairn-cluster admin status --json || [ $? -eq 2 ]"))
+        return json.loads(self.three[0].shell("cairn admin status --json || [ $? -eq 2 ]"))

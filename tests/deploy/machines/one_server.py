@@ -46,10 +46,8 @@ class OneServer(MachineTest):
     def set_up_server(cls):
         """Goes from the directories to the first verified backup. The container has no block devices to format."""
         configuration = cls.server.root / "etc/cairn/cairn.toml"
-        directories = block(SETUP, "/mnt/disk1/cairn", language="toml")
-        cls.follow(SETUP, "/mnt/disk{1,2,3,4}/cairn", "ReadWritePaths")
-        configuration.write_text(configuration.read_text().replace('directories = ["/var/lib/cairn"]\n', directories))
-        cls.follow(SETUP, "systemctl restart", "-m 700 /mnt/backup/cairn")
+        cls.server.shell("mkdir /mnt/disk{1,2,3,4}")
+        cls.follow(SETUP, "sudo cairn setup", "-m 700 /mnt/backup/cairn")
         configuration.write_text(configuration.read_text() + block(SETUP, "[backup]", language="toml"))
         cls.server.shell(f"{WAIT}; systemctl restart cairn; {WAIT}")
         cls.follow(SETUP, "admin status", "admin backup verify")
@@ -81,17 +79,19 @@ class OneServer(MachineTest):
         self.server.shell("systemctl stop cairn; systemctl reset-failed")
 
     def test_1_backup_is_restored_into_a_new_installation(self):
-        self.server.shell(f"""
+        self.server.shell("""
             cairn admin backup now --wait
             cp -a /var/lib/cairn-state/master.key /etc/cairn .
             dpkg --purge cairn; rm -rf /var/lib/cairn /var/lib/cairn-state /etc/cairn /mnt/disk?/cairn
-            apt-get install -y ./cairn.deb; {WAIT}
-            cp -a cairn /etc
+            apt-get install -y ./cairn.deb
         """)
-        self.follow(SETUP, "/mnt/disk{1,2,3,4}/cairn")
+        self.follow(EMERGENCIES, "cairn setup --no-start")
+        self.server.shell(
+            SUDO + block(EMERGENCIES, "sudo install -b", heading="The machine is gone") + "cp -a cairn /etc"
+        )
         restore = SUDO + block(EMERGENCIES, "sudo -u cairn cairn restore")
         self.assertIn("as that user", self.server.attempt(restore.replace("sudo -u cairn", "")).stderr)
-        self.server.shell(restore + WAIT)
+        self.server.shell(f"{restore}systemctl start cairn; {WAIT}")
         self.assert_photo()
 
     def test_2_disk_is_replaced(self):
@@ -109,7 +109,7 @@ class OneServer(MachineTest):
     def test_4_metadata_is_restored(self):
         self.server.shell("systemctl stop cairn; rm -r /mnt/disk?/cairn/meta")
         self.assert_start_fails("none of the directories holds its metadata")
-        self.follow(EMERGENCIES, "restore-metadata --master-key-file /var/lib")
+        self.follow(EMERGENCIES, "restore-metadata --config /etc/cairn/cairn.toml")
         self.server.shell(f"systemctl start cairn; {WAIT}")
         self.follow(EMERGENCIES, "admin collector on")
         self.assert_photo()

@@ -1,13 +1,29 @@
 # shellcheck shell=bash
 # Runs a server on the paths of docs/operate/emergencies.md, and lets the page's accidents happen to it in their order.
 # The function `cairn` also takes the steps that the page gives in words, such as starting the server.
-# Only the test's namespace has the mount.
+# Only the test's namespace has the mounts. Root stands in for the user of the service.
+mkdir -p etc/changes etc/work
+mount -t overlay -o "lowerdir=/etc,upperdir=$PWD/etc/changes,workdir=$PWD/etc/work" overlay /etc
+mkdir -p lib/changes lib/work
+mount -t overlay -o "lowerdir=/var/lib,upperdir=$PWD/lib/changes,workdir=$PWD/lib/work" overlay /var/lib
+mkdir -p /etc/cairn /var/lib/cairn-state
+printf '[serve]\ndirectories = ["/mnt/disk{1...4}/cairn"]\nstate_directory = "/var/lib/cairn-state"\n' >/etc/cairn/cairn.toml
 mount -t tmpfs tmpfs /mnt
 mkdir -p /mnt/backup/cairn /mnt/disk{1,2,3,4}
 for disk in /mnt/disk?; do mount -t tmpfs -o size=4G tmpfs "$disk"; done
 export S3=http://127.0.0.1:9200 CAIRN_CONSOLE_ADDRESS=127.0.0.1:9201
-key=~/.local/state/cairn/master.key
+key=/var/lib/cairn-state/master.key
 head -c 3M /dev/urandom >report
+
+sudo() {
+    if [ "$1" = -u ]; then shift 2; fi
+    local words=() word
+    for word; do
+        if [[ $1 == install && $word == cairn ]]; then word=root; fi
+        words+=("$word")
+    done
+    "${words[@]}"
+}
 
 s3() {
     curl -fsS --aws-sigv4 aws:amz:us-east-1:s3 --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
@@ -23,7 +39,7 @@ wait_until() {
 }
 
 start() {
-    CAIRN_BACKUP_DESTINATION=/mnt/backup/cairn "$(type -P cairn)" serve /mnt/disk{1,2,3,4}/cairn --port 9200 \
+    CAIRN_BACKUP_DESTINATION=/mnt/backup/cairn "$(type -P cairn)" serve --config /etc/cairn/cairn.toml --port 9200 \
         --master-key-file "$key" >>server.log 2>&1 &
     server=$!
     wait_until command cairn healthcheck
@@ -59,7 +75,7 @@ lose_machine() {
     back_up
     stop
     mv "$key" master.key
-    rm -r /mnt/disk?/* ~/.local/state/cairn/stores
+    rm -r /mnt/disk?/* /var/lib/cairn-state/stores
 }
 
 # shellcheck disable=SC2034 # the page uses BEFORE and POINT
@@ -80,7 +96,7 @@ cairn() {
     'admin repair'*) check_store; damage_all_metadata ;;
     'admin restore-metadata'*) start; check_store; promote; back_up; stop ;;
     salvage*) start; check_store; promote; lose_machine ;;
-    restore*/mnt/disk4/cairn) start; check_store; promote; delete_files ;;
+    restore*master.key) start; check_store; promote; delete_files ;;
     esac
 }
 

@@ -6,7 +6,9 @@ use std::process::Command;
 use cairn_dev_tests::server::{Options, Server, binary, remove_server_variables};
 use cairn_dev_tests::tool;
 
-use super::{TIMEOUT, has, serve, start_with_objects, unmount, wait_for_status, wait_until_safe, write};
+use super::{
+    TIMEOUT, has, serve, start_with_objects, unmount, wait_for_status, wait_until_safe, write,
+};
 use crate::census::run;
 
 #[test]
@@ -53,7 +55,9 @@ fn restore_of_the_metadata_finds_the_added_disk() {
     // Only the added disk has a copy left, which the restore has to move aside.
     let restore = |command: &mut Command| {
         remove_server_variables(command);
-        command.args(["admin", "restore-metadata", "--accept-loss", "--from-disks"]).arg(&disks[0]);
+        command
+            .args(["admin", "restore-metadata", "--accept-loss", "--from-disks"])
+            .arg(&disks[0]);
     };
     let ran = tool::run(&binary().unwrap(), restore, TIMEOUT);
 
