@@ -6,6 +6,7 @@
 mod admin;
 mod checks;
 mod plan;
+mod retention;
 mod settings;
 mod system;
 
@@ -61,6 +62,7 @@ pub fn set_up(arguments: &SetupArguments) -> Result<()> {
             admin.add_disk(directory)?;
         }
     }
+    retention::set_if_due(&admin)?;
     show(&summary(&config, &keys, &admin.status()?));
     Ok(())
 }
@@ -82,6 +84,9 @@ fn install(plan: &SetupPlan) -> Result<RootCredentials> {
         removed.with_context(|| format!("cannot change {}", state.display()))?;
     }
     user.give_directory(Path::new(STATE_DIRECTORY))?;
+    if plan.is_new {
+        retention::mark(plan.sets_retention)?;
+    }
     for directory in &plan.new_directories {
         user.give_directory(directory)?;
     }

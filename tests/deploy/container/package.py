@@ -131,6 +131,8 @@ class DebianPackage(unittest.TestCase):
         self.assertIn(f"Secret key: {s3.keys.partition(':')[2]}", summary)
         self.assertNotIn("empty-store", system.shell("cairn admin status --json"))
         self.assertIn('list_usable_buckets = "on"', system.shell(f"cat {CONFIG_FILE}"))
+        self.assertIn("30d", system.shell("cairn admin config show backup.retention"))
+        system.shell("cairn admin config set backup.retention=90d")
         content = s3.put_and_get()
 
         state = f"systemctl show --property MainPID cairn; cat {CONFIG_FILE}"
@@ -144,6 +146,7 @@ class DebianPackage(unittest.TestCase):
         status = json.loads(system.shell("cairn admin status --json || [ $? -eq 2 ]"))
         directories = {directory["path"]: directory["is_present"] for directory in status["server"]["directories"]}
         self.assertEqual(directories, {"/srv/b/cairn": True, "/opt/c": True})
+        self.assertIn("90d", system.shell("cairn admin config show backup.retention"))
         s3.assert_stored(content)
 
     def test_setup_refuses_mistakes_and_a_store_in_use_without_a_change(self) -> None:

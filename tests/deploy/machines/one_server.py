@@ -45,12 +45,9 @@ class OneServer(MachineTest):
     @classmethod
     def set_up_server(cls):
         """Goes from the directories to the first verified backup. The container has no block devices to format."""
-        configuration = cls.server.root / "etc/cairn/cairn.toml"
         cls.server.shell("mkdir /mnt/disk{1,2,3,4}")
         cls.follow(SETUP, "sudo cairn setup", "-m 700 /mnt/backup/cairn")
-        configuration.write_text(configuration.read_text() + block(SETUP, "[backup]", language="toml"))
-        cls.server.shell(f"{WAIT}; systemctl restart cairn; {WAIT}")
-        cls.follow(SETUP, "admin status", "admin backup verify")
+        cls.follow(SETUP, "config set backup.destination", "admin status", "admin backup verify")
 
     @classmethod
     def follow(cls, page, *texts):

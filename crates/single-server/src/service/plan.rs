@@ -25,6 +25,8 @@ pub(super) struct SetupPlan {
     pub(super) change: Change,
     /// Whether the store gets the recommended settings: it does not exist yet, or nobody has used it.
     pub(super) is_new: bool,
+    /// Whether a new store gets the recommended retention. A restored one has its own, and so may the file.
+    pub(super) sets_retention: bool,
     /// Whether systemd has the unit already.
     pub(super) is_installed: bool,
     /// Named directories that belong to no store yet.
@@ -95,9 +97,11 @@ impl SetupPlan {
         }
         files
             .retain(|(path, text)| !fs::read_to_string(path).is_ok_and(|present| present == *text));
+        let is_restored = arguments.no_start || !config.backup.restore_point.is_empty();
         Ok(Self {
             change,
             is_new,
+            sets_retention: !is_restored && !config.is_set("backup.retention"),
             is_installed: unit != Unit::Missing,
             new_directories,
             unused_store: is_replaced.then_some(config),
