@@ -2,6 +2,7 @@
 
 mod controller;
 mod foreign;
+mod setup;
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -20,11 +21,12 @@ use crate::{help, operator};
 
 pub use controller::ControllerArguments;
 pub(crate) use foreign::is_program_name;
+pub use setup::SetupArguments;
 
 /// Cairn, an S3-compatible distributed object store.
 ///
 /// To try it, run `cairn dev`: a complete S3 server in one process, on 127.0.0.1:9000, with its data in
-/// ./cairn-data. For real data, run `cairn serve DIR…`.
+/// ./cairn-data. For real data, run `cairn setup DIR…`, or without systemd `cairn serve DIR…`.
 /// A cluster consists of `cairn meta`, `cairn storage` and `cairn gateway` processes.
 #[derive(Debug, Parser)]
 #[command(name = "cairn", version, propagate_version = true)]
@@ -85,6 +87,12 @@ fn version_line(error: &clap::Error, commit: &str) -> Option<String> {
 /// Subcommand of `cairn`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Set up a single server as a service of systemd, and start it.
+    ///
+    /// Needs root. Checks the directories and ports, writes the settings to /etc/cairn, waits until the server is
+    /// ready, and prints its endpoint and keys. If repeated, it changes only what differs: further directories are
+    /// added to the store, and none is removed. It never uses a directory that holds other data.
+    Setup(SetupArguments),
     /// Run an S3 server for real data on one machine.
     ///
     /// The root keys are `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY`. Without them, the first start
@@ -263,9 +271,9 @@ pub struct AdminArguments {
 /// Server or cluster to contact. Accepted before and after the subcommand.
 #[derive(Debug, Args)]
 pub struct TargetArguments {
-    /// The cluster.json of a local cluster (deploy/local/cluster), with its addresses and keys. Its processes are
-    /// tried in turn until one responds.
-    #[arg(long, value_name = "FILE", global = true)]
+    /// Directory of a cluster, from `cairn-cluster init` [default: `CAIRN_CLUSTER`, else the server or cluster of
+    /// this machine]. Its machines are tried in turn, with TLS. The cluster.json of a local cluster works too.
+    #[arg(long, value_name = "DIR", global = true)]
     pub cluster: Option<PathBuf>,
     /// Console address of a server, as HOST:PORT or :PORT [default: 127.0.0.1:9001]. Requests are signed with
     /// `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY`, by default the keys that `cairn serve` has generated.
@@ -683,8 +691,8 @@ pub(crate) fn parse_boolean(typed: &str) -> Result<bool, String> {
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("source").required(true)))]
 pub struct RestoreArguments {
-    /// Restore the backup on the storage disks. For one server, name all its directories. For a cluster, name none,
-    /// and start the storage nodes first.
+    /// Restore the backup on the storage disks. For one server, give --config, or name the directories that it
+    /// is started with. For a cluster, name none, and start the storage nodes first.
     #[arg(long, value_name = "DIR", group = "source", num_args = 0..)]
     pub from_disks: Option<Vec<PathBuf>>,
     /// Restore the newest state in a backup: an absolute path or `s3://bucket/prefix` [default: backup.url].

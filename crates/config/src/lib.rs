@@ -14,6 +14,7 @@
 //!
 //! - `load` merges file, aliases and environment, and records the origin of each value.
 //! - `file` reads settings from the configuration file.
+//! - `file_edit` changes one setting in the text of that file.
 //! - `toml_file` parses TOML, with advice for syntax errors and mistyped names.
 //! - `environment` reads the variables whose names begin with `CAIRN_`.
 //! - `aliases` translates the variables and flags of other S3 servers.
@@ -24,6 +25,7 @@
 //! - `limits` checks that settings are within their ranges and consistent with each other.
 //! - `mode` applies the mode of the process to the settings.
 //! - `keys` finds the keys of the root user.
+//! - `installed` has the paths of the services of systemd.
 //! - `start_files` detects changes of the files that a process reads only at its start.
 //!
 //! The settings with their defaults:
@@ -66,8 +68,10 @@ pub mod event_target;
 mod events;
 mod federation;
 mod file;
+pub mod file_edit;
 mod frontend;
 mod iam;
+pub mod installed;
 mod keys;
 mod lifecycle;
 mod limits;

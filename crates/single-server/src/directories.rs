@@ -30,14 +30,17 @@ use anyhow::{Context, Result, bail};
 use cairn_admin_api::Medium;
 use cairn_config::Config;
 use cairn_meta::{LabelError, identify};
+use cairn_startup::system::paths::canonical;
 use cairn_storage::memory::Memory;
 use cairn_types::id::{ClusterId, NodeId};
+use cairn_types::mode::Mode;
 use rustix::io::Errno;
 
 use discovery::Contents;
 pub(crate) use discovery::other_store;
 use histories::Histories;
 pub use histories::check_one_history;
+pub(crate) use merging::check_apart_from_stores;
 use records::Copies;
 use roster::Roster;
 pub(crate) use roster::{Directory, NewHistory, Presence};
@@ -94,7 +97,7 @@ impl Directories {
         for directory in self.roster.directories.clone() {
             let path = directory.path.display();
             if directory.is_removed {
-                tracing::warn!(%path, "the disk in this directory was removed: take it out of the server's directories, or use `cairn admin add-disk`");
+                tracing::info!(%path, "skipped a directory whose disk was removed");
             }
             if matches!(directory.presence, Presence::Diverged(_)) && !directory.is_removed {
                 presence::warn_of_other_history(&directory);
@@ -158,7 +161,7 @@ impl Directories {
         let all = found.iter().map(|one| &one.directory);
         if all.clone().all(|one| one.presence == Presence::Missing) {
             for directory in all {
-                merging::check_apart_from_stores(&directory.path)?;
+                check_apart_from_stores(&directory.path)?;
             }
         }
         discovery::add_unconfigured(&mut found, state.as_deref());
@@ -330,6 +333,30 @@ impl Directories {
         self.replicas.push((node, dir.to_owned()));
         Ok(())
     }
+}
+
+/// Returns the directories that a configuration names, with those that were added to its server. Those in use come
+/// first. Changes nothing. Blocks.
+pub fn with_added(config: &Config) -> Vec<PathBuf> {
+    let mut config = config.clone();
+    let found = config
+        .set_mode(Mode::Serve)
+        .ok()
+        .and_then(|()| Directories::discover(&config).ok());
+    let used = found
+        .iter()
+        .flat_map(Directories::expected)
+        .filter(|one| one.is_present());
+    let mut paths: Vec<PathBuf> = used.map(|one| one.path.clone()).collect();
+    let named = config
+        .data_directories()
+        .iter()
+        .chain(&config.serve.meta_directories);
+    let others: Vec<&PathBuf> = named
+        .filter(|path| !paths.contains(&canonical(path)))
+        .collect();
+    paths.extend(others.into_iter().cloned());
+    paths
 }
 
 /// Returns the names of the empty directories in a data directory, except for those that Cairn created. Blocks.

@@ -21,6 +21,8 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_io_timeout::TimeoutStream;
+use tokio_rustls::LazyConfigAcceptor;
+use tokio_rustls::rustls::server::Acceptor;
 
 use super::audit::AuditedCall;
 use super::messages::text;
@@ -124,12 +126,11 @@ impl Connection {
         let opening = async {
             let mut first = [0];
             stream.peek(&mut first).await?;
-            match self.console.pages.get() {
-                Some(mounted) if first == [TLS_HANDSHAKE] => {
-                    let (stream, version) = mounted.pages.accept_tls(stream).await?;
-                    io::Result::Ok((stream, Some(version)))
-                }
-                _ => Ok((Box::new(stream) as Box<dyn Transport>, None)),
+            if first == [TLS_HANDSHAKE] {
+                let (stream, version) = Box::pin(self.accept_tls(stream)).await?;
+                io::Result::Ok((stream, Some(version)))
+            } else {
+                Ok((Box::new(stream) as Box<dyn Transport>, None))
             }
         };
         let (stream, tls_version) = tokio::time::timeout(HEAD_TIMEOUT, opening).await??;
@@ -141,6 +142,27 @@ impl Connection {
             },
         )
         .await
+    }
+
+    /// Performs a handshake with the cluster's certificate if the client requests it, and otherwise with that of the
+    /// pages. Also returns the version of TLS.
+    async fn accept_tls(
+        &self,
+        stream: TcpStream,
+    ) -> io::Result<(Box<dyn Transport>, &'static str)> {
+        let handshake = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+        let cluster = self.console.cluster_tls.get();
+        let config = cluster.and_then(|tls| tls.console_server(&handshake.client_hello()));
+        match (config, self.console.pages.get()) {
+            (Some(config), _) => {
+                let stream: Box<dyn Transport> = Box::new(handshake.into_stream(config).await?);
+                Ok((stream, "1.3"))
+            }
+            (None, Some(mounted)) => mounted.pages.accept_tls(handshake).await,
+            (None, None) => Err(io::Error::other(
+                "the process has no certificate for this client",
+            )),
+        }
     }
 
     /// Serves requests until the client closes the connection, or stalls.
@@ -226,13 +248,17 @@ fn close_after<B>(response: &mut Response<B>) {
 
 #[cfg(test)]
 mod tests {
+    use cairn_admin_api::peer::{self, Console, RESPONSE_TIMEOUT, Signer};
     use cairn_admin_api::status::Readiness;
-    use cairn_runtime::Metrics;
+    use cairn_policy::SecretKey;
+    use cairn_rpc::tls::{ConsoleTrust, Credentials, Tls};
+    use cairn_runtime::{Metrics, SystemClock};
     use futures::future::{self, BoxFuture};
+    use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
-    use crate::listener::Pages;
+    use crate::listener::{Handshake, Pages};
 
     /// Pages that add a permit for each request, and never respond to `/slow`.
     impl Pages for Semaphore {
@@ -250,7 +276,7 @@ mod tests {
 
         fn accept_tls(
             &self,
-            _: TcpStream,
+            _: Handshake,
         ) -> BoxFuture<'_, io::Result<(Box<dyn Transport>, &'static str)>> {
             Box::pin(future::pending())
         }
@@ -287,6 +313,65 @@ mod tests {
         let read = tokio::time::timeout(HEAD_TIMEOUT / 2, stream.read_exact(&mut line));
         read.await.unwrap().unwrap();
         String::from_utf8_lossy(&line[9..]).into_owned()
+    }
+
+    /// Returns a new CA, the certificate of a gateway of `cluster` from it, and its key, all in PEM.
+    fn certificates(cluster: &str) -> [Vec<u8>; 3] {
+        let mut ca = CertificateParams::default();
+        ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        ca.distinguished_name.push(DnType::CommonName, "CA");
+        let ca_key = KeyPair::generate().unwrap();
+        let ca_pem = ca.self_signed(&ca_key).unwrap().pem();
+        let mut own = CertificateParams::default();
+        let name = format!("cairn://{cluster}/gateway/a");
+        own.subject_alt_names = vec![SanType::URI(name.try_into().unwrap())];
+        let key = KeyPair::generate().unwrap();
+        let own = own.signed_by(&key, &Issuer::new(ca, ca_key)).unwrap();
+        [ca_pem, own.pem(), key.serialize_pem()].map(String::into_bytes)
+    }
+
+    #[tokio::test]
+    async fn one_port_serves_plain_http_and_tls_for_clients_of_its_cluster() {
+        let tasks = Tasks::new();
+        let [ca, certificate, key] = certificates("own");
+        let [other_ca, other_member, _] = certificates("other");
+        let secured = console();
+        secured.use_cluster_tls(Tls::new(Credentials::new(&ca, &certificate, &key).unwrap()));
+        // These pages never finish a handshake.
+        secured.mount(Arc::new(Semaphore::new(0)), 8);
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tasks.spawn(
+            "console",
+            secured.serve(listener, AuditLog::default(), tasks.clone()),
+        );
+        let signer = Signer {
+            access_key: "root".to_owned(),
+            secret_key: SecretKey::new("secret"),
+            region: "eu-1".to_owned(),
+        };
+
+        for (ca, member, is_trusted) in [
+            (&ca, None, true),
+            (&ca, Some(&certificate), true),
+            (&other_ca, None, false),
+            (&ca, Some(&other_member), false),
+        ] {
+            let trust = ConsoleTrust::from_pem(ca, member.map(Vec::as_slice)).unwrap();
+            let console = Console::of_cluster(&address.to_string(), &trust).unwrap();
+            let now = SystemClock::shared().now();
+            match signer
+                .send(&console, peer::get("/-/ready"), now, RESPONSE_TIMEOUT)
+                .await
+            {
+                Ok(body) => assert!(is_trusted && body == "ready\n"),
+                Err(error) => assert!(
+                    !is_trusted && error.to_string().contains("no valid certificate"),
+                    "{error}"
+                ),
+            }
+        }
+        assert_eq!(status(&mut get(address, "/-/ready").await).await, "200");
     }
 
     #[tokio::test]

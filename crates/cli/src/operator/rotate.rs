@@ -23,6 +23,7 @@ use serde::Serialize;
 
 use super::{exit_code, print, report_line};
 use crate::arguments::TargetArguments;
+use crate::target::cluster_path;
 use sites::Site;
 use sites::cluster_directory::ClusterDirectory;
 use sites::kubernetes::Kubernetes;
@@ -122,8 +123,8 @@ fn open_site(target: &TargetArguments, arguments: &RotateArguments) -> Result<Bo
         let namespace = arguments.namespace.clone();
         return Ok(Box::new(Kubernetes::open(release, namespace)?));
     }
-    Ok(match &target.cluster {
-        Some(path) => Box::new(ClusterDirectory::open(path, target)?),
+    Ok(match cluster_path(target)? {
+        Some(path) => Box::new(ClusterDirectory::open(&path, target)?),
         None => Box::new(OneServer::open(target)?),
     })
 }

@@ -92,14 +92,9 @@ take_over_server() {
         fail "the single server is stopped, and has not handed its store over; remove the cause, and try again"
     [ "$(store_setting s3.region)" = "\"$(region)\"" ] ||
         fail "the single server is stopped; in the cluster's directory, run 'echo $(store_setting s3.region) >region', and try again"
-    echo "cairn-cluster: of /etc/cairn/cairn.toml, only disks, region and certificate are kept. Backups of objects" \
-        "end until $settings/meta.toml has backup.destination on all metadata nodes, and alerts until it has [alerts]." \
-        "The other machines serve plain HTTP until $settings/gateway.toml names a certificate." \
-        "Add further disks with 'cairn-cluster admin add-disk'." >&2
-    install -d /etc/systemd/system/cairn-storage.service.d
-    printf '[Service]\nReadWritePaths=%s\n' "$(store_setting storage.directories | sed 's/[][]//g; s|,\?"/| "-/|g')" \
-        >/etc/systemd/system/cairn-storage.service.d/disks.conf
-    systemctl daemon-reload
+    echo "cairn-cluster: of /etc/cairn/cairn.toml, only disks, region and certificate are kept. If it names a backup" \
+        "or alerts, set them again with 'cairn admin config set'. The other machines serve plain HTTP until" \
+        "$settings/gateway.toml names a certificate. Add further disks with 'cairn admin add-disk'." >&2
 }
 
 store_setting() {

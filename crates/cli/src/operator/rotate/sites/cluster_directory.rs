@@ -21,7 +21,8 @@ use super::super::root_keys::RootPair;
 use super::super::waiting::{Waiter, require_up};
 use super::{Certification, MasterKeyFiles, Recipient, Site};
 use crate::arguments::TargetArguments;
-use crate::operator::{client, report_line, request};
+use crate::operator::{report_line, request};
+use crate::target::client;
 
 const MASTER_KEY: &str = "master.key";
 const ROOT_KEYS: &str = "root-keys.env";

@@ -20,7 +20,8 @@ use super::super::waiting::Waiter;
 use super::{Certification, MasterKeyFiles, Site};
 use crate::arguments::TargetArguments;
 use crate::local_server::LocalServer;
-use crate::operator::{block_on, client, report_line, request};
+use crate::operator::{block_on, report_line, request};
+use crate::target::client;
 
 /// Name of the master key's file in a directory of the server.
 const MASTER_KEY: &str = "master.key";
