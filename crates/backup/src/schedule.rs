@@ -160,6 +160,7 @@ impl Schedule {
         let mut state = FullBackup {
             location: site.store.location(),
             interval_ms: millis(self.settings.interval),
+            retention_ms: Some(millis(self.settings.retention)),
             ..FullBackup::default()
         };
         // A node of an earlier release would neither keep the blobs of a running backup, nor continue it.

@@ -317,3 +317,10 @@ pub fn report_line(line: &str) {
     // A closed standard error must neither stop a command nor change its exit code.
     let _ = writeln!(io::stderr(), "{}", printable::text(line));
 }
+
+/// Warns on standard error if a prefix or a folder probably matches none of the keys that were meant.
+fn warn_of_prefix(prefix: &str) {
+    if let Some(warning) = cairn_config::prefix::warning(prefix) {
+        report_line(&format!("cairn: warning: {warning}"));
+    }
+}

@@ -139,13 +139,15 @@ impl Environment {
             let Some(setting) = setting else {
                 continue;
             };
-            let value = setting.read(&RawValue::Text(typed.clone()), &format!("{typed:?}"));
+            let raw = RawValue::Text(typed.clone());
+            let value = setting.read(&raw, &format!("{typed:?}"));
             if let Some(value) = value.map_err(|reason| ConfigError::named(name, reason))? {
                 let origin = SettingOrigin::Variable(name.clone());
                 assignments.push(Assignment {
                     setting,
                     value,
                     origin,
+                    doubt: setting.doubt(&raw),
                 });
             }
         }

@@ -76,6 +76,7 @@ fn parse(path: &Path, text: &str) -> Result<(Vec<Assignment>, Vec<NamedAssignmen
                     setting,
                     value,
                     origin,
+                    doubt: setting.doubt(&raw),
                 });
             }
         }

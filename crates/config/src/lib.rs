@@ -21,6 +21,7 @@
 //! - `named` handles sections that the operator names, such as `[tiers.NAME]`.
 //! - `values` parses single values, such as booleans, sizes and addresses.
 //! - `period` parses durations that need a unit.
+//! - `prefix` warns of prefixes of keys that were probably meant as paths or patterns.
 //! - `limits` checks that settings are within their ranges and consistent with each other.
 //! - `mode` applies the mode of the process to the settings.
 //! - `keys` finds the keys of the root user.
@@ -76,6 +77,7 @@ mod log;
 mod mode;
 mod named;
 mod period;
+pub mod prefix;
 mod remote_bucket;
 mod replication;
 mod request_logs;
@@ -207,6 +209,9 @@ pub struct Config {
     /// Problems that were found before logging started, and that do not stop the start.
     #[serde(skip)]
     warnings: Vec<String>,
+    /// Warnings about values that have a second reading.
+    #[serde(skip)]
+    doubts: Vec<String>,
     #[serde(skip)]
     mode: Mode,
 }

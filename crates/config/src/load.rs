@@ -67,6 +67,8 @@ pub(super) struct Assignment {
     pub(super) setting: &'static Setting,
     pub(super) value: Value,
     pub(super) origin: SettingOrigin,
+    /// Warning that the typed value has a second reading.
+    pub(super) doubt: Option<String>,
 }
 
 /// File or variable in which a value was set.
@@ -86,6 +88,7 @@ pub(super) struct Draft {
     origins: SettingOrigins,
     /// Problems that do not stop the start.
     pub(super) warnings: Vec<String>,
+    doubts: Vec<String>,
 }
 
 impl Draft {
@@ -94,6 +97,7 @@ impl Draft {
             sections: Table::try_from(defaults).expect("the defaults are valid TOML values"),
             origins: SettingOrigins::new(),
             warnings: Vec::new(),
+            doubts: Vec::new(),
         }
     }
 
@@ -107,6 +111,7 @@ impl Draft {
         for one in assignments {
             one.setting.insert(&mut self.sections, one.value);
             self.origins.insert(one.setting.name.clone(), one.origin);
+            self.doubts.extend(one.doubt);
         }
     }
 }
@@ -175,6 +180,7 @@ impl Config {
             start_files,
             origins: draft.origins,
             warnings: draft.warnings,
+            doubts: draft.doubts,
             ..values.expect("each value was checked against its field")
         };
         config.assign_named(
@@ -224,6 +230,9 @@ impl Config {
         environment.log_warnings();
         for warning in &self.warnings {
             tracing::warn!(%warning, "ignored a setting of another S3 server");
+        }
+        for doubt in &self.doubts {
+            tracing::warn!(%doubt, "a setting can be read in two ways");
         }
         let region = &self.s3.region;
         if region.contains(char::is_uppercase) {

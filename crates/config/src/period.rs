@@ -7,7 +7,7 @@ use std::time::Duration;
 use cairn_runtime::text;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use crate::values;
+use crate::values::{self, Parsed};
 
 const EXPECTED: &str = "a duration with a unit, such as \"10m\" (ms, s, m, h, d)";
 
@@ -39,13 +39,18 @@ impl Period {
         Duration::from_millis(self.millis)
     }
 
-    fn parse(typed: &str) -> Option<Self> {
+    pub(super) fn parse(typed: &str) -> Parsed<Self> {
         let plain = text::unquote(typed);
-        if matches!(values::count(plain), Ok(1..)) {
-            return None;
+        if values::minutes_or_months(plain).is_some() {
+            return Err(values::MINUTES_OR_MONTHS);
         }
-        let millis = values::duration(plain).ok()?.unsigned_abs();
-        Some(Self { millis })
+        if matches!(values::count(plain), Ok(1..)) {
+            return Err(EXPECTED);
+        }
+        let millis = values::duration(plain).map_err(|_| EXPECTED)?;
+        Ok(Self {
+            millis: millis.unsigned_abs(),
+        })
     }
 }
 
@@ -53,7 +58,7 @@ impl FromStr for Period {
     type Err = String;
 
     fn from_str(typed: &str) -> Result<Self, String> {
-        Self::parse(typed).ok_or_else(|| format!("must be {EXPECTED}"))
+        Self::parse(typed).map_err(|expected| format!("must be {expected}"))
     }
 }
 
@@ -74,7 +79,7 @@ impl Serialize for Period {
 impl<'de> Deserialize<'de> for Period {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let typed = String::deserialize(deserializer)?;
-        Self::parse(&typed).ok_or_else(|| de::Error::custom(format!("expected {EXPECTED}")))
+        Self::parse(&typed).map_err(|expected| de::Error::custom(format!("expected {expected}")))
     }
 }
 
@@ -93,7 +98,7 @@ mod tests {
         ] {
             assert_eq!(typed.parse::<Period>().unwrap().to_string(), shown);
         }
-        for wrong in ["", "600", "-1s", "soon"] {
+        for wrong in ["", "600", "-1s", "soon", "1M"] {
             assert!(wrong.parse::<Period>().is_err(), "{wrong}");
         }
     }

@@ -11,10 +11,15 @@ use cairn_runtime::{log_filter, text};
 use toml::{Table, Value};
 
 use crate::values::{self, Parsed};
-use crate::{Config, toml_file};
+use crate::{Config, Period, toml_file};
 
 /// Settings whose values no error may repeat.
 const SECRETS: [&str; 2] = ["alerts.heartbeat_url", "alerts.smtp_password"];
+
+/// Ages at which something is deleted. Minutes in place of months would destroy data.
+const AGES_OF_DELETION: [&str; 2] = ["backup.retention", "cluster.abort_uploads_after"];
+
+const MINUTES_PER_DAY: f64 = 1440.0;
 
 /// All settings, ordered by name.
 pub(super) static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
@@ -59,7 +64,10 @@ enum Kind {
     Boolean,
     Count,
     Size,
+    /// Number of milliseconds, or a duration with a unit.
     Duration,
+    /// Duration that needs a unit.
+    Period,
     Address,
     LogFilter,
     Path,
@@ -89,6 +97,7 @@ impl Kind {
             }
             Value::Array(_) => Self::Texts,
             Value::String(text) if text.parse::<SocketAddr>().is_ok() => Self::Address,
+            Value::String(text) if text.parse::<Period>().is_ok() => Self::Period,
             _ if key.ends_with("_file") || key.ends_with("directory") => Self::Path,
             _ if key == "filter" => Self::LogFilter,
             _ => Self::Text,
@@ -102,6 +111,7 @@ impl Kind {
             Self::Count => values::count(plain)?.into(),
             Self::Size => values::size(plain)?.into(),
             Self::Duration => values::duration(plain)?.into(),
+            Self::Period => Period::parse(&plain.to_lowercase())?.to_string().into(),
             Self::Address => values::address(plain)?.to_string().into(),
             Self::LogFilter => log_filter::normalize(plain)
                 .ok_or(log_filter::EXPECTED)?
@@ -177,6 +187,7 @@ impl Setting {
             RawValue::Text(typed) if !self.may_be_empty && text::unquote(typed).is_empty() => {
                 return Ok(None);
             }
+            RawValue::Text(typed) if self.may_delete_early(typed) => Err(values::MINUTES_OR_MONTHS),
             RawValue::Text(typed) => self.kind.read_text(typed),
             RawValue::List(typed) => self.kind.read_list(typed),
         };
@@ -190,6 +201,26 @@ impl Setting {
             }
             Err(expected) => Err(format!("{} must be {expected}, not {found}", self.name)),
         }
+    }
+
+    /// Whether a duration such as `1M` would delete within a day what may be meant to stay for months. All other
+    /// periods with that unit count as minutes, because stores of earlier releases start with them.
+    fn may_delete_early(&self, typed: &str) -> bool {
+        let is_short = |minutes: f64| minutes > 0.0 && minutes < MINUTES_PER_DAY;
+        AGES_OF_DELETION.contains(&self.name.as_str())
+            && values::minutes_or_months(typed).is_some_and(is_short)
+    }
+
+    /// Returns a warning if `read` has chosen one of two readings of a value.
+    pub(super) fn doubt(&self, raw: &RawValue) -> Option<String> {
+        let (Kind::Period, RawValue::Text(typed)) = (self.kind, raw) else {
+            return None;
+        };
+        let number = values::minutes_or_months(typed).filter(|number| *number > 0.0)?;
+        Some(format!(
+            "{} counts as {number} minutes, not as months: write \"{number}m\", or a number of days such as \"30d\"",
+            self.name
+        ))
     }
 
     /// Inserts a value of this setting into a table of sections.
@@ -231,6 +262,30 @@ impl Setting {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::load;
+
+    #[test]
+    fn capital_m_is_refused_only_where_minutes_would_delete_early() {
+        for variable in ["CAIRN_BACKUP_RETENTION", "CAIRN_CLUSTER_ABORT_UPLOADS_AFTER"] {
+            let error = load("", &[(variable, "1M")]).unwrap_err().to_string();
+            for part in [variable, "minutes", "months", "\"1M\""] {
+                assert!(error.contains(part), "{error}");
+            }
+        }
+        assert!(load("[backup]\nretention = 6M", &[]).is_err());
+        for (setting, typed, read, doubts) in [
+            ("retention", "43200M", "30d", 1),
+            ("retention", "30D", "30d", 0),
+            ("retention", "1H30M", "90m", 0),
+            ("full_interval", "30M", "30m", 1),
+            ("full_interval", "PT30M", "30m", 0),
+        ] {
+            let config = load(&format!("[backup]\n{setting} = '{typed}'"), &[]).unwrap();
+            let value = config.value(&format!("backup.{setting}"));
+            assert_eq!(value, Some(read.into()), "{typed}");
+            assert_eq!(config.doubts.len(), doubts, "{typed}");
+        }
+    }
 
     #[test]
     fn every_setting_reads_its_own_default() {

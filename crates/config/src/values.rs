@@ -19,6 +19,19 @@ use jiff::{Span, SpanRelativeTo};
 /// Result of a parser: the parsed value, or a description of the valid values.
 pub type Parsed<T> = Result<T, &'static str>;
 
+/// Error for a duration such as `1M`.
+pub const MINUTES_OR_MONTHS: &str =
+    "clear about its unit: M may mean minutes (write \"1m\" for one) or months (write \"30d\" for one)";
+
+/// Units of sizes that are binary for some programs and decimal for others, each with its error.
+#[rustfmt::skip]
+const UNCLEAR_SIZE_UNITS: [(char, &str); 4] = [
+    ('k', "clear about its unit: K may mean KiB (1024 bytes) or kB (1000 bytes)"),
+    ('m', "clear about its unit: M may mean MiB (1024 KiB) or MB (1000 kB)"),
+    ('g', "clear about its unit: G may mean GiB (1024 MiB) or GB (1000 MB)"),
+    ('t', "clear about its unit: T may mean TiB (1024 GiB) or TB (1000 GB)"),
+];
+
 /// Bucket that a variable or a setting names. It is created if it is missing, and otherwise left as it is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DefaultBucket {
@@ -47,18 +60,30 @@ pub fn count(typed: &str) -> Parsed<i64> {
 
 /// Parses a size into bytes. `64M` is refused: it means 64 MiB to Docker, and 64 MB to Kubernetes.
 pub fn size(typed: &str) -> Parsed<i64> {
+    let has_unit = |unit| number_before(&typed.to_ascii_lowercase(), unit).is_some();
+    if let Some((_, readings)) = UNCLEAR_SIZE_UNITS.iter().find(|(unit, _)| has_unit(*unit)) {
+        return Err(readings);
+    }
     let bytes = count(typed).ok().or_else(|| size_with_unit(typed));
     bytes.ok_or(
         "a number of bytes such as 67108864, or a size such as \"64MiB\" (KiB, MiB, GiB, TiB, kB, MB, GB, TB)",
     )
 }
 
-/// Parses a duration into milliseconds.
+/// Parses a duration into milliseconds. `1M` is refused: it means a minute to some programs, and a month to others.
 pub fn duration(typed: &str) -> Parsed<i64> {
+    if minutes_or_months(typed).is_some() {
+        return Err(MINUTES_OR_MONTHS);
+    }
     let millis = count(typed).ok().or_else(|| duration_with_unit(typed));
     millis.ok_or(
         "a number of milliseconds such as 30000, or a duration such as \"30s\" (ms, s, m, h, d)",
     )
+}
+
+/// Returns the number of a duration whose only unit is a capital `M`. In `1H30M`, the other unit leaves no doubt.
+pub fn minutes_or_months(typed: &str) -> Option<f64> {
+    number_before(text::unquote(typed), 'M')
 }
 
 /// Parses a limit on requests per second, like [`quota_limit`].
@@ -233,6 +258,13 @@ pub(super) fn paths(typed: &str) -> Vec<&str> {
     }
 }
 
+/// Returns the number of a text that consists of a number and `unit`.
+fn number_before(typed: &str, unit: char) -> Option<f64> {
+    let number = typed.strip_suffix(unit)?.trim_end().replace('_', "");
+    let is_plain = number.starts_with(|first: char| first.is_ascii_digit());
+    number.parse().ok().filter(|_| is_plain)
+}
+
 fn size_with_unit(typed: &str) -> Option<i64> {
     let (number, unit) = typed.split_at(typed.find(char::is_alphabetic)?);
     let unit_bytes: i64 = match unit.to_ascii_lowercase().as_str() {
@@ -309,6 +341,20 @@ mod tests {
             "-1", "-1s", "1,500s", "30.000", "1us", "1M", "1 month", "5MiB",
         ] {
             assert!(duration(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn unit_with_two_readings_is_refused_with_both() {
+        for (error, readings) in [
+            (size("64M"), ["MiB", "MB"]),
+            (size("1.5 g"), ["GiB", "GB"]),
+            (duration("1M"), ["minutes", "months"]),
+            (duration("1.5 M"), ["minutes", "months"]),
+        ] {
+            let error = error.unwrap_err();
+            assert!(error.contains("may mean"), "{error}");
+            assert!(readings.iter().all(|word| error.contains(word)), "{error}");
         }
     }
 

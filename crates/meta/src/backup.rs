@@ -232,6 +232,7 @@ impl Backup {
             now_ms: node.clock().now().as_millis(),
             held_bytes,
             max_held_bytes,
+            retention_ms: Some(millis(self.config.retention)),
             is_hold_full: held_bytes > max_held_bytes,
             ..status
         })

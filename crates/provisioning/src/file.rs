@@ -165,7 +165,7 @@ impl PlanBuilder {
         }
         for node in grants {
             let fields = grant::SCHEMA.read(node)?;
-            self.add(grant::read(&fields)?, &path, node, &fields)?;
+            self.add(grant::read(&fields, &mut warnings)?, &path, node, &fields)?;
         }
         let located = |warning| format!("{}: {warning}", path.display());
         self.warnings.extend(warnings.iter().map(located));

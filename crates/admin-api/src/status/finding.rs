@@ -130,6 +130,8 @@ kinds! {
     CheckPending = "check-pending", WARNING;
     /// A running process could not start again.
     RestartBlocked = "restart-blocked", PROBLEM;
+    /// The configuration file of a process has other settings than at its start.
+    ConfigNotLoaded = "config-not-loaded", WARNING;
     /// A certificate is about to expire, or has expired.
     CertificateExpiring = "certificate-expiring", PROBLEM;
     /// A certificate should have been renewed by now.
@@ -173,6 +175,8 @@ kinds! {
     BackupHolding = "backup-holding", WARNING;
     /// The backup cannot use the Object Lock of its bucket fully, or somebody has tried to destroy it.
     BackupLock = "backup-lock", WARNING;
+    /// `backup.retention` is shorter than the time between two backups.
+    BackupRetention = "backup-retention", WARNING;
     /// A storage node does not respond.
     StorageNodeUnreachable = "storage-node-unreachable", PROBLEM;
     /// A storage node responds, but does not reach the leader of the root group.

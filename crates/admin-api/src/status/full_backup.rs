@@ -23,6 +23,8 @@ pub struct FullBackup {
     pub medium: Option<Medium>,
     /// Time between two backups in milliseconds.
     pub interval_ms: u64,
+    /// Age in milliseconds at which a point is deleted; `None` from earlier releases.
+    pub retention_ms: Option<u64>,
     /// Whether no backup is made, because the store is quiet.
     pub is_quiet: bool,
     /// Time at which the newest point was last read from the place; `None` just after a start.

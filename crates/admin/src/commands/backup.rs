@@ -157,6 +157,7 @@ fn of_everything(manager: &ClusterManager, metadata: &MetadataReport, full: Full
         time_left_ms: full.time_left_ms,
         mended_ms: full.mended_ms,
         locked_until_ms: full.locked_until_ms,
+        retention_ms: full.retention_ms,
         requested_ms: Some(full.requested_ms).filter(|time| *time > 0),
         is_requested,
         request_error: full.error.filter(|_| !is_requested),

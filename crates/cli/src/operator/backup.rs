@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use cairn_admin::backup::{BackupRequest, REQUEST_PATH, STATUS_PATH};
 use cairn_admin_api::status::BackupActivity;
-use cairn_admin_api::units::{Size, Time, span};
+use cairn_admin_api::units::{Seconds, Size, Time, span};
 use cairn_status::inspect::backup::metadata::{Backup, NO_BACKUP};
 use clap::{Args, Subcommand};
 
@@ -119,6 +119,9 @@ impl Text for Backup {
             let size = Size(self.snapshot_bytes);
             writeln!(f, "snapshot    {taken}, {size}")?;
             writeln!(f, "verified    {}", age(self.verified_ms, "not yet"))?;
+        }
+        if let Some(retention_ms) = self.retention_ms {
+            writeln!(f, "retention   {}", Seconds(retention_ms / 1000))?;
         }
         if self.is_of_everything && self.snapshot_ms.is_some() {
             writeln!(f, "locked      {}", lock_text(self))?;

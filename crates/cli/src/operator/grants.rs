@@ -74,6 +74,7 @@ struct Card {
 pub(super) fn grant(cli: &Cli, arguments: &GrantArguments) -> Result<()> {
     let place = folder(&arguments.place);
     let (bucket, folder) = split(&place);
+    super::warn_of_prefix(&folder);
     let spec = GrantSpec {
         user: arguments.user.clone(),
         bucket,

@@ -70,6 +70,7 @@ fn parse_end(typed: &str) -> Result<u64, String> {
             let now = SystemClock::shared().now();
             Ok(now.plus_millis(millis.unsigned_abs()).as_millis())
         }
+        Err(values::MINUTES_OR_MONTHS) => Err(format!("must be {}", values::MINUTES_OR_MONTHS)),
         _ => {
             parse_expiry(typed).map_err(|forms| format!("must be a duration such as 90d, {forms}"))
         }

@@ -92,7 +92,10 @@ pub(super) fn run(cli: &Cli, command: &ReplicationCommand) -> Result<ExitCode> {
             content,
             wait,
         } => resync(cli, scope, *content, *wait)?,
-        ReplicationCommand::Compare(arguments) => compare(cli, arguments)?,
+        ReplicationCommand::Compare(arguments) => {
+            super::warn_of_prefix(arguments.prefix.as_deref().unwrap_or_default());
+            compare(cli, arguments)?
+        }
     };
     Ok(exit_code(is_whole))
 }

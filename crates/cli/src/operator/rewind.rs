@@ -8,7 +8,7 @@ use cairn_admin::rewind::{Action, Change, Position, Rewind, STEP_PATH, Step, Ste
 use cairn_admin_api::peer::CommandError;
 use cairn_admin_api::printable;
 use cairn_admin_api::units::{Size, Time};
-use cairn_config::Period;
+use cairn_config::{Period, values};
 use cairn_runtime::{SystemClock, millis};
 use clap::Args;
 use serde::Serialize;
@@ -56,6 +56,7 @@ struct Report {
 pub(super) fn run(cli: &Cli, arguments: &RewindArguments) -> Result<ExitCode> {
     let path = arguments.folder.trim_start_matches("s3://");
     let (bucket, folder) = path.split_once('/').unwrap_or((path, ""));
+    super::warn_of_prefix(folder);
     let slash = if folder.is_empty() || folder.ends_with('/') {
         ""
     } else {
@@ -187,7 +188,10 @@ fn line(change: &Change) -> String {
 }
 
 /// Returns milliseconds since 1970. A time without a zone is refused, because it may be hours off.
-fn parse_time(typed: &str) -> Result<u64, &'static str> {
+fn parse_time(typed: &str) -> Result<u64, String> {
+    if values::minutes_or_months(typed).is_some() {
+        return Err(format!("must be {}", values::MINUTES_OR_MONTHS));
+    }
     let time_ms = match (typed.parse::<jiff::Timestamp>(), typed.parse::<Period>()) {
         (Ok(time), _) => u64::try_from(time.as_millisecond()).ok(),
         (_, Ok(age)) => SystemClock::shared()
@@ -196,9 +200,10 @@ fn parse_time(typed: &str) -> Result<u64, &'static str> {
             .checked_sub(millis(age.get())),
         _ => {
             return Err(
-                "must be a time with its zone, such as 2026-03-01T14:30:00Z, or an age such as 2h",
+                "must be a time with its zone, such as 2026-03-01T14:30:00Z, or an age such as 2h"
+                    .to_owned(),
             );
         }
     };
-    time_ms.ok_or("must not be before 1970")
+    time_ms.ok_or_else(|| "must not be before 1970".to_owned())
 }

@@ -121,7 +121,7 @@ pub(super) fn read(
     spec.tags = fields.optional("tags", tags)?;
     spec.quota = fields.optional("quota", quota)?;
     spec.website = fields.optional("website", website)?;
-    spec.expiry = fields.optional("expiry", expiry)?;
+    spec.expiry = fields.optional("expiry", |field| expiry(field, warnings))?;
     spec.check(dialect)
         .map_err(|conflict| mistake(fields, &conflict))?;
     if let (Some(PolicySpec::Json(json)), Ok(name)) = (&spec.policy, &BucketName::parse(name)) {
@@ -223,10 +223,10 @@ fn cors_rule(node: &Node) -> Result<CorsRule, Mistake> {
     Ok(rule)
 }
 
-fn expiry(field: Field<'_>) -> Result<Vec<ExpiryRule>, Mistake> {
+fn expiry(field: Field<'_>, warnings: &mut Vec<Mistake>) -> Result<Vec<ExpiryRule>, Mistake> {
     match &field.node.value {
-        Value::List(rules) => rules.iter().map(expiry_rule).collect(),
-        Value::Table(_) => Ok(vec![expiry_rule(field.node)?]),
+        Value::List(rules) => rules.iter().map(|rule| expiry_rule(rule, warnings)).collect(),
+        Value::Table(_) => Ok(vec![expiry_rule(field.node, warnings)?]),
         Value::Text(typed) if is_none(typed) => Ok(Vec::new()),
         Value::Text(_) | Value::Null => Err(field.mistake(
             "must be none, or a list of rules that each have days, noncurrent_days or upload_days",
@@ -234,7 +234,7 @@ fn expiry(field: Field<'_>) -> Result<Vec<ExpiryRule>, Mistake> {
     }
 }
 
-fn expiry_rule(node: &Node) -> Result<ExpiryRule, Mistake> {
+fn expiry_rule(node: &Node, warnings: &mut Vec<Mistake>) -> Result<ExpiryRule, Mistake> {
     let fields = EXPIRY_RULE.read(node)?;
     let prefix = fields.optional("prefix", Field::text)?;
     let rule = ExpiryRule {
@@ -246,6 +246,8 @@ fn expiry_rule(node: &Node) -> Result<ExpiryRule, Mistake> {
     };
     rule.check()
         .map_err(|conflict| mistake(&fields, &conflict))?;
+    let warning = cairn_config::prefix::warning(&rule.prefix);
+    warnings.extend(warning.map(|warning| fields.mistake(Some("prefix"), warning)));
     Ok(rule)
 }
 

@@ -12,7 +12,7 @@ pub(super) const SCHEMA: Schema = Schema {
     aliases: &[],
 };
 
-pub(super) fn read(fields: &Fields<'_>) -> Result<Declaration, Mistake> {
+pub(super) fn read(fields: &Fields<'_>, warnings: &mut Vec<Mistake>) -> Result<Declaration, Mistake> {
     let parse_level = |text: &str| Level::parse(&text.to_ascii_lowercase()).ok_or("read or write");
     let level = fields.optional("access", |field| field.parse(parse_level))?;
     let mut spec = GrantSpec {
@@ -37,6 +37,8 @@ pub(super) fn read(fields: &Fields<'_>) -> Result<Declaration, Mistake> {
             error.to_string(),
         )
     })?;
+    let warning = cairn_config::prefix::warning(&spec.folder);
+    warnings.extend(warning.map(|warning| fields.mistake(Some("folder"), warning)));
     spec.folder = location.folder;
     Ok(match fields.optional("absent", Field::boolean)? {
         Some(true) => Declaration::AbsentGrant(spec),

@@ -145,6 +145,10 @@ rows! {
         "Converted objects take their space twice, so that a restore can still read them.";
     BackupLock => SERVING, "The backup's lock needs attention",
         "Whoever has the backup's key may be able to delete it, or old backups may keep their space.";
+    BackupRetention => SERVING, "Backups are kept only briefly",
+        "A mistake that is noticed after two more backups cannot be undone.";
+    ConfigNotLoaded => SERVING, "Configuration not loaded",
+        "The process still uses its earlier settings. Its next restart applies the new ones, planned or not.";
     CertificateRenewalDue => SERVING, "Certificate due for renewal", CONNECTIONS_REFUSED;
     UploadsAbandoned => SERVING, "Abandoned uploads",
         "The parts of these uploads keep their space, although no listing of objects shows them.";

@@ -3,7 +3,7 @@
 use cairn_admin_api::status::{
     ClusterStatus, Finding, FindingKind, FullBackup, ServerStatus, Subject,
 };
-use cairn_admin_api::units::{listed, span};
+use cairn_admin_api::units::{Seconds, listed, span};
 
 /// Time in milliseconds by which a backup may be later than two intervals.
 const GRACE_MS: u64 = 60 * 60 * 1000;
@@ -78,7 +78,23 @@ pub fn check_state(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
             finding.repeat_cure_with("remove the cause, and make a new backup", BACKUP_COMMAND),
         );
     }
+    findings.extend(check_retention(backup));
     findings
+}
+
+/// Warns of a retention that keeps no point by itself, so that only the two newest stay.
+fn check_retention(backup: &FullBackup) -> Option<Finding> {
+    let retention_ms = backup.retention_ms?;
+    (retention_ms < backup.interval_ms).then(|| {
+        let cause = format!(
+            "backup.retention ({}) is shorter than backup.full_interval ({}), so only the two newest backups stay",
+            Seconds(retention_ms / 1000),
+            Seconds(backup.interval_ms / 1000)
+        );
+        FindingKind::BackupRetention
+            .about(Subject::Place(backup.location.clone()), cause)
+            .cure("set backup.retention to the time for which backups should stay, such as 30d (m means minutes)")
+    })
 }
 
 fn check_point(backup: &FullBackup, now_ms: u64) -> Option<Finding> {
@@ -186,6 +202,18 @@ mod tests {
         assert_eq!(kinds(0, None), []);
         assert_eq!(kinds(1, None), [FindingKind::BackupStale]);
         assert_eq!(kinds(1, Some("unreadable")), [FindingKind::BackupStale]);
+    }
+
+    #[test]
+    fn retention_below_the_interval_draws_a_warning() {
+        for (retention_ms, warns) in [(Some(999), true), (Some(1000), false), (None, false)] {
+            let backup = FullBackup {
+                interval_ms: 1000,
+                retention_ms,
+                ..FullBackup::default()
+            };
+            assert_eq!(check_retention(&backup).is_some(), warns);
+        }
     }
 
     #[test]

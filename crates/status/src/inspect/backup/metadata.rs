@@ -73,6 +73,9 @@ pub struct Backup {
     /// not locked.
     #[serde(default)]
     pub locked_until_ms: Option<u64>,
+    /// Age in milliseconds at which a point or a snapshot is deleted; `None` if the writer has not reported it.
+    #[serde(default)]
+    pub retention_ms: Option<u64>,
     /// Time of the last request that the node has received.
     pub requested_ms: Option<u64>,
     /// Whether the work for the last request has not ended yet.
@@ -127,6 +130,7 @@ impl Backup {
             snapshot_ms: time(view.snapshot_ms),
             snapshot_bytes: view.snapshot_bytes,
             verified_ms: time(view.verified_ms),
+            retention_ms: view.retention_ms,
             activity: text(&view.activity).map(|word| Extensible::from_word(&word)),
             activity_bytes: view.done_bytes,
             requested_ms: time(view.requested_ms),
@@ -172,10 +176,11 @@ impl Backup {
         self.findings
     }
 
-    /// Whether the backup can restore the metadata, and nothing but its lock is wrong with it.
+    /// Whether the backup can restore the metadata, and nothing but its lock or its retention is wrong with it.
     pub fn is_sound(&self) -> bool {
-        let is_about_lock = |one: &Finding| one.kind.known() == Some(FindingKind::BackupLock);
-        self.restorable_ms.is_some() && self.findings.iter().all(is_about_lock)
+        let harmless = [FindingKind::BackupLock, FindingKind::BackupRetention];
+        let mut findings = self.findings.iter();
+        self.restorable_ms.is_some() && findings.all(|finding| finding.is_among(&harmless))
     }
 
     /// Whether the node that writes the backup has received the request that returned `begun`.
