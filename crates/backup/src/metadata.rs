@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use cairn_cluster_client::{Blobs, MetaClient, ShardClient, TopologyCache};
 use cairn_crypto::KeyRing;
+use cairn_master_key::KeyGuard;
 use cairn_meta::{BackupConfig, BackupStore};
 use cairn_runtime::Tasks;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
@@ -60,6 +61,11 @@ impl MetadataBackup {
     /// Returns the configuration for the metadata nodes; `None` if there is no backup.
     pub fn config(&self) -> Option<BackupConfig> {
         self.config.clone()
+    }
+
+    /// Lets the backup use the disks only while `guard` finds that the keys open the store. Call this before `connect`.
+    pub fn guard_with(&self, guard: &KeyGuard) {
+        self.disks.key_guard.get_or_init(|| guard.clone());
     }
 
     /// Gives the backup access to the disks. If it has another place or is off, a task in `tasks` frees them.

@@ -170,6 +170,15 @@ impl Schedule {
             site.take_over(term, state);
             return None;
         }
+        match site.key_guard.check().await {
+            Ok(()) => {}
+            Err(ChangeError::Refused(reason)) => {
+                state.obstacle = Some(reason);
+                site.take_over(term, state);
+                return None;
+            }
+            Err(_) => return None,
+        }
         self.agenda.load(&mut state).await.ok()?;
         site.take_over(term, state);
         Some(())

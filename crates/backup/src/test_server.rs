@@ -159,6 +159,7 @@ impl TestServer {
             },
             local: LocalMetadata::Server(Box::new(move || vec![node.clone()])),
             keys: keys.clone(),
+            key_guard: cairn_master_key::KeyGuard::default(),
             identities: self.identities(),
             shards: self.shards.clone(),
             metrics: Metrics::new(),

@@ -18,10 +18,12 @@
 //! - `secrets` lists and counts the stored secrets by their master key.
 //! - `unreadable` finds the secrets that the keys of a process cannot open.
 //! - `holders` compares the keys of the running processes, and chooses among them.
+//! - `guard` keeps a metadata node with wrong keys from the work that needs them.
 //! - `reseal` seals stored secrets again with the first key.
 //! - `backups` decides whether the backups still need a key.
 
 mod backups;
+mod guard;
 mod holders;
 mod reseal;
 mod secrets;
@@ -38,6 +40,7 @@ use futures::future::BoxFuture;
 
 pub use backups::Backups;
 pub use backups::UnusedKeys;
+pub use guard::{KeyGuard, StoreKeys, WrongKeys};
 pub use holders::KeyHolders;
 use secrets::access_keys;
 pub use secrets::master_keys_of;
@@ -116,6 +119,14 @@ impl MasterKeys {
             let reason = "the key was not stored: the master keys of the other processes are not known yet; try again";
             Err(ChangeError::Unavailable(reason.to_owned()))
         })
+    }
+
+    /// Returns the running processes; an incomplete list if they are not known.
+    async fn processes(&self) -> ProcessList {
+        match &self.reports {
+            Some(reports) => reports.list().await.unwrap_or_default(),
+            None => ProcessList::default(),
+        }
     }
 
     async fn holders(&self) -> KeyHolders {

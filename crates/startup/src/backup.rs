@@ -52,6 +52,7 @@ impl BackupParts<'_> {
             },
             local: self.local,
             keys: keys.clone(),
+            key_guard: self.services.key_guard.clone(),
             identities: self.services.identities.clone(),
             shards: clients.shards.clone(),
             metrics: clients.context.metrics.clone(),

@@ -16,7 +16,7 @@ use cairn_config::Config;
 use cairn_federation::Federation;
 use cairn_identity::{IdentityConfig, IdentityService};
 use cairn_keys::{Keys, KeysConfig};
-use cairn_master_key::MasterKeys;
+use cairn_master_key::{KeyGuard, MasterKeys};
 use cairn_policy::{Credential, Identity};
 use cairn_runtime::Tasks;
 use cairn_s3::dialect::Dialect;
@@ -42,6 +42,8 @@ pub struct Services {
     pub keys: Keys,
     /// `None` if the process has no master key.
     pub master_keys: Option<MasterKeys>,
+    /// Check that `master_keys` open the store.
+    pub key_guard: KeyGuard,
     master_key_saver: Option<MasterKeySaver>,
 }
 
@@ -100,6 +102,7 @@ impl Services {
             clients: clients.clone(),
             identities: IdentityService::new(meta.clone(), keys.clone(), identity_config),
             keys,
+            key_guard: KeyGuard::new(master_keys.as_ref()),
             master_keys,
         }
     }

@@ -184,7 +184,7 @@ impl Monitor {
             .is_none_or(|other| other.started_at <= started_at)
         {
             let checks = &self.inspector.self_checks;
-            checks.set_own_findings(own_findings::encode(&status));
+            checks.set_own_findings(own_findings::encode(&status, &self.inspector.own_subject()));
             self.update_metrics(&status);
             self.known_gateways.update(&status.gateways, ended_at);
             *latest = Some(Check {
@@ -252,7 +252,7 @@ impl Monitor {
         for finding in findings {
             let key = (finding.kind.clone(), finding.subject.clone());
             let known = earlier.get(&key).copied();
-            if known.is_none() && finding.is_among(&LOGGED_KINDS) {
+            if known.is_none() && finding.is_among(&LOGGED_KINDS) && !own_findings::is_passed_on(finding, &self.inspector.own_subject()) {
                 tracing::warn!(
                     reason = finding.message,
                     "a key of this process does not match the store"

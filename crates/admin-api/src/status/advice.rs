@@ -28,15 +28,21 @@ impl ClusterStatus {
         }
         let kind = finding.kind.known();
         let row = kind.map(|kind| table::row(kind, self.server.is_some()));
+        let is_key_of_node = self.is_key_of_metadata_node(finding);
         let rank = match &row {
             _ if self.is_effect(finding) => Rank::Effect,
             _ if finding.warning => Rank::Warning,
-            Some(row) if row.is_outage => Rank::Outage,
+            Some(row) if row.is_outage && !is_key_of_node => Rank::Outage,
             _ => Rank::Cause,
         };
         let title = self
             .special_title(finding)
             .or(row.as_ref().map(|row| row.title));
+        let consequence = if is_key_of_node {
+            table::NODE_MAKES_NO_BACKUP
+        } else {
+            row.map_or("", |row| row.consequence)
+        };
         let cure = finding.cure.as_ref();
         let cause = cure.map_or(&finding.message, |cure| &cure.cause);
         Advice {
@@ -44,10 +50,18 @@ impl ClusterStatus {
             about: self.name_of(finding),
             rank: rank.into(),
             cause: sentence(&(cause.clone() + &self.device_clause(finding).unwrap_or_default())),
-            consequence: row.map_or("", |row| row.consequence).to_owned(),
+            consequence: consequence.to_owned(),
             cure: sentence(cure.map_or(table::USUAL_CURE, |cure| &cure.action)),
             command: cure.and_then(|cure| cure.command.clone()),
         }
+    }
+
+    /// Whether a finding is about the master key of a cluster's metadata node, on which no request depends. JSON does
+    /// not distinguish gateways from nodes, so this needs the status as it was collected.
+    pub fn is_key_of_metadata_node(&self, finding: &Finding) -> bool {
+        finding.kind == FindingKind::MasterKey
+            && self.server.is_none()
+            && matches!(finding.subject, Subject::Named(_))
     }
 
     /// Returns whether a finding follows from another one of this status, and ends with the same cure.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use cairn_cluster_client::ShardClient;
 use cairn_crypto::KeyRing;
 use cairn_identity::IdentityService;
+use cairn_master_key::KeyGuard;
 use cairn_runtime::{Metrics, Tasks};
 
 use super::LocalMetadata;
@@ -32,6 +33,8 @@ pub struct ScheduleParts {
     pub local: LocalMetadata,
     /// Master keys, of which the first encrypts new files.
     pub keys: KeyRing,
+    /// Check that these keys open the store.
+    pub key_guard: KeyGuard,
     /// Users and encryption keys of the store, for restores into it.
     pub identities: IdentityService,
     /// Client of the disks, with which such restores find lost blobs.

@@ -1,5 +1,6 @@
 //! Steps of one backup: saving a point, checking it, and deleting the old ones.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -29,6 +30,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 impl Schedule {
     /// Makes a backup for the requests in `state`, or goes on with the one that a former leader has saved for them.
     pub(super) async fn back_up(&self, state: &FullBackup) -> Result<()> {
+        self.site.key_guard.check().await?;
         self.lookout.look(Depth::All).await;
         let archive = self.site.archive()?;
         let archive = archive.locking(self.settings.retention, &self.site.clock);
@@ -162,11 +164,34 @@ impl Schedule {
 
     /// Deletes the points that `newest` has outdated. If this is interrupted, the next backup begins with it.
     async fn expire(&self, archive: &Archive, newest: &Point) -> Result<()> {
+        if Box::pin(self.has_foreign_point(archive)).await? {
+            tracing::info!("kept the old backups, because one needs a master key that may be in use elsewhere");
+            return Ok(());
+        }
         self.agenda.change(|now| now.is_deleting = true).await?;
         let retention_ms = millis(self.settings.retention);
         let expired = archive.expire(newest, retention_ms).await;
         self.agenda.change(|now| now.is_deleting = false).await?;
         Ok(expired?)
+    }
+
+    /// Whether this node cannot open a point, and its own keys may be the wrong ones. Points whose key was retired
+    /// or is lost do not count, because they would otherwise stay forever.
+    async fn has_foreign_point(&self, archive: &Archive) -> Result<bool, Error> {
+        let foreign = self.site.key_guard.foreign_keys().await;
+        if foreign.as_ref().is_some_and(BTreeSet::is_empty) {
+            return Ok(false);
+        }
+        for number in archive.numbers().await? {
+            match archive.point(number).await {
+                Err(Error::Key(id)) if foreign.as_ref().is_none_or(|keys| keys.contains(&id)) => {
+                    return Ok(true);
+                }
+                Ok(_) | Err(Error::Key(_) | Error::Damaged(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(false)
     }
 
     /// Fails if the place is a bucket of this store. Addresses do not show that, because of proxies and load

@@ -6,6 +6,7 @@ use anyhow::{Context, Result};
 use cairn_admin_api::status::FullBackup;
 use cairn_cluster_client::MetaClient;
 use cairn_crypto::KeyRing;
+use cairn_master_key::KeyGuard;
 use cairn_meta::BackupStore;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Mutex, SharedClock};
@@ -23,6 +24,7 @@ pub(crate) struct Site {
     pub(crate) store: Arc<dyn BackupStore>,
     pub(crate) clock: SharedClock,
     pub(crate) keys: KeyRing,
+    pub(super) key_guard: KeyGuard,
     pub(crate) meta: MetaClient,
     pub(crate) origin: SourceStore,
     pub(super) local: LocalMetadata,
@@ -49,6 +51,7 @@ impl Site {
             store,
             clock: Arc::clone(parts.origin.meta.clock()),
             keys: parts.keys,
+            key_guard: parts.key_guard,
             meta: parts.origin.meta.clone(),
             origin: parts.origin,
             local: parts.local,

@@ -81,7 +81,10 @@ impl HealthPage<'_> {
     /// Returns the state of reads or of writes, which these kinds of findings obstruct.
     fn service(&self, obstacles: [FindingKind; 2], is_known: bool) -> &'static str {
         let obstacles = [obstacles, [FindingKind::NoLeader, FindingKind::MasterKey]].concat();
-        if self.status.has_finding(&obstacles) {
+        let is_obstacle = |finding| {
+            Finding::is_among(finding, &obstacles) && !self.status.is_key_of_metadata_node(finding)
+        };
+        if self.status.findings.iter().any(is_obstacle) {
             text::health::failing()
         } else if is_known {
             text::health::working()

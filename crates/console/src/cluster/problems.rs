@@ -243,7 +243,7 @@ fn parts<'a>(status: &'a ClusterStatus, finding: &Finding) -> Vec<Part<'a>> {
         _ if matches!(finding.subject, Subject::Gateway(_)) => (NodeRole::Gateway, false),
         Some(FindingKind::StorageNodeUnreachable) => (NodeRole::Storage, true),
         Some(FindingKind::DiskOutOfService) => (NodeRole::Storage, false),
-        Some(FindingKind::MasterKey | FindingKind::RootKeysDiffer) => (NodeRole::Gateway, false),
+        Some(FindingKind::RootKeysDiffer) => (NodeRole::Gateway, false),
         _ => (NodeRole::Meta, false),
     };
     let mut nodes = status.nodes.iter().chain(&status.gateways);

@@ -257,7 +257,7 @@ impl Group {
     /// Picks the best successor among the other voters for which `is_eligible` is true. Responsive voters are
     /// preferred, and among them the one with the most up-to-date log. Returns `None` if this node is not the
     /// leader.
-    pub(super) fn successor(&self, is_eligible: impl Fn(u64) -> bool) -> Option<NodeId> {
+    pub(crate) fn successor(&self, is_eligible: impl Fn(u64) -> bool) -> Option<NodeId> {
         let metrics = self.raft.metrics().borrow_watched().clone();
         if metrics.state != ServerState::Leader {
             return None;

@@ -105,6 +105,27 @@ impl Meta {
             .any(|known| known.id() == group && known.is_leader())
     }
 
+    /// Transfers the leadership of the root group to one of `candidates` that votes, responds and has the right time.
+    /// Returns whether that node has taken over. Takes two seconds at most.
+    pub fn hand_over_root<'a>(&'a self, candidates: &'a BTreeSet<NodeId>) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let Some(root) = self.node.root() else {
+                return false;
+            };
+            let is_eligible = |node: u64| {
+                let node = NodeId::new(node);
+                candidates.contains(&node)
+                    && root.responded_recently(node)
+                    && !self.node.skew().differs_from(node)
+            };
+            let Some(successor) = root.successor(is_eligible) else {
+                return false;
+            };
+            let transferred = root.transfer_leader(successor, HAND_OVER_TIMEOUT).await;
+            transferred.is_ok()
+        })
+    }
+
     /// Transfers the leadership of each group that this node leads, if another voter responds. Returns whether
     /// all transfers succeeded. Takes two seconds at most.
     pub fn resign(&self) -> BoxFuture<'_, bool> {

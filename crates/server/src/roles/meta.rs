@@ -6,6 +6,7 @@ mod leaving;
 mod opening;
 mod restoring;
 mod workers;
+mod wrong_keys;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -80,6 +81,8 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
         if let Some((started, monitor)) = unless_stopped(signals, joining).await? {
             let joined = &started.clients;
             if let Some(keys) = master_keys {
+                wrong_keys::start(&meta, &started.key_guard, &clients);
+                backup.guard_with(&started.key_guard);
                 backup.connect(
                     &joined.meta,
                     &joined.topology,

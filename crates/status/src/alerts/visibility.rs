@@ -153,10 +153,11 @@ mod tests {
         let report = |name: &str, findings: Option<Vec<_>>| ProcessReport {
             name: name.to_owned(),
             own_findings: findings.map(|findings| {
-                own_findings::encode(&ClusterStatus {
+                let status = ClusterStatus {
                     findings,
                     ..example()
-                })
+                };
+                own_findings::encode(&status, &Subject::Gateway(name.to_owned()))
             }),
             ..ProcessReport::default()
         };

@@ -275,6 +275,15 @@ impl Inspector {
         ));
     }
 
+    /// Returns the subject of the finding about the master key of this process.
+    pub(crate) fn own_subject(&self) -> Subject {
+        let name = &self.keys.process;
+        if self.topology.current().topology().meta_nodes.is_empty() {
+            return name.into();
+        }
+        own_findings::subject_of(self.own_role(), name)
+    }
+
     fn own_role(&self) -> Role {
         if self.keys.serves_s3 {
             Role::Gateway

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_cluster_client::{ShardClient, TopologyCache};
 use cairn_crypto::KeyRing;
+use cairn_master_key::KeyGuard;
 use cairn_meta::{BackupStore, DiskUpkeep};
 use cairn_runtime::{Mutex, SharedClock};
 use tokio::sync::{MappedMutexGuard, MutexGuard};
@@ -27,6 +28,8 @@ const ABSENCE_GRACE: Duration = Duration::from_secs(45);
 #[derive(Default)]
 pub(crate) struct DiskStore {
     pub(crate) cluster: OnceLock<Cluster>,
+    /// Set only on a metadata node of a cluster.
+    pub(crate) key_guard: OnceLock<KeyGuard>,
     /// `None` if the disks have to be listed. Stays locked during each operation on a file.
     inventory: tokio::sync::Mutex<Option<Inventory>>,
     /// Monotonic time since which too many disks are away.
@@ -98,6 +101,10 @@ impl DiskStore {
     async fn scan(&self) -> io::Result<Inventory> {
         let cluster = self.cluster()?;
         let placement = Placement(cluster.topology.refresh().await.map_err(io::Error::other)?);
+        // Each new writer and each upkeep begins with a scan. With wrong keys, all files would look like leftovers.
+        if let Some(guard) = self.key_guard.get() {
+            guard.check().await.map_err(io::Error::other)?;
+        }
         let inventory = Inventory::scan(
             Arc::clone(&cluster.disks),
             &placement.disks(),

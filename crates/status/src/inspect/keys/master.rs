@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use cairn_admin_api::peer::Signer;
-use cairn_admin_api::status::{Finding, FindingKind, MasterKeyStatus, NodeRole, STATUS_TIMEOUT};
+use cairn_admin_api::status::{Finding, FindingKind, MasterKeyStatus, NodeRole, STATUS_TIMEOUT, Subject};
 use cairn_cluster_client::reports::ProcessList;
 use cairn_cluster_client::{Identities, IdentityCache};
 use cairn_crypto::{KeyId, KeyRing};
 use cairn_keys::TokenTrouble;
 use cairn_master_key::{
-    ClusterKeyList, KeyHolders, UnreadableKeys, UnusedKeys, master_keys_of, secret_counts,
+    ClusterKeyList, KeyHolders, StoreKeys, UnreadableKeys, UnusedKeys, master_keys_of, secret_counts,
 };
 use cairn_runtime::Mutex;
 use cairn_types::encryption::ClusterKey;
@@ -69,8 +69,11 @@ impl KeyChecks {
         let unheld: Vec<KeyId> = ids.filter(|id| !holders.is_held(*id)).collect();
         let mut findings = Vec::new();
         if self.master_key.is_some() || self.serves_s3 {
-            let title = list.map_or("the server", |_| self.process.as_str());
-            findings.extend(self.check_readable(title, &identities, &cluster_keys, &unheld));
+            let is_in_cluster = list.is_some();
+            findings.extend(self.check_readable(is_in_cluster, &identities, &cluster_keys, &unheld));
+            if let Some(list) = list.filter(|_| counts.is_empty() && is_current && !self.serves_s3) {
+                findings.extend(self.check_shared(&StoreKeys::of(&counts, list)));
+            }
             findings.extend(
                 unheld
                     .iter()
@@ -98,16 +101,31 @@ impl KeyChecks {
         })
     }
 
+    /// Reports a metadata node that has none of the gateways' keys, in a store that has no secret to try them on.
+    fn check_shared(&self, of_gateways: &StoreKeys) -> Option<Finding> {
+        let needed = of_gateways.lacking_in(&self.own_ids())?;
+        let name = &self.process;
+        let cause = format!("metadata node {name} does not have master key {needed} of the gateways");
+        let finding = FindingKind::MasterKey.about(name, cause);
+        Some(finding.cure("give all processes the same master key, and restart those that you change"))
+    }
+
     fn check_readable(
         &self,
-        title: &str,
+        is_in_cluster: bool,
         identities: &Identities,
         cluster_keys: &[ClusterKey],
         lost: &[KeyId],
     ) -> Option<Finding> {
         let ring = self.master_key.as_ref();
         let unreadable = UnreadableKeys::find(ring, identities, cluster_keys, lost)?;
-        let finding = FindingKind::MasterKey.about(&self.process, format!("{title} {unreadable}"));
+        let name = &self.process;
+        let (subject, title) = match (is_in_cluster, self.serves_s3) {
+            (false, _) => (name.into(), "the server".to_owned()),
+            (true, true) => (Subject::Gateway(name.clone()), name.clone()),
+            (true, false) => (name.into(), format!("metadata node {name}")),
+        };
+        let finding = FindingKind::MasterKey.about(subject, format!("{title} {unreadable}"));
         let remedy = unreadable.remedy();
         Some(finding.cure(format!(
             "restart it with that master key; if the key is lost, {remedy}"

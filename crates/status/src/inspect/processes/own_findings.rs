@@ -1,5 +1,5 @@
 //! Findings that only the process which they concern can make, on their way through its report to the sender of the
-//! alerts. Does no I/O.
+//! alerts. A wrong master key concerns the whole store, and so appears in every status. Does no I/O.
 
 use cairn_admin_api::printable;
 use cairn_admin_api::status::{ClusterStatus, Finding, FindingKind, Subject};
@@ -26,14 +26,19 @@ pub(crate) fn subject_of(role: Role, name: &str) -> Subject {
     }
 }
 
-/// Returns the findings of this process for its report.
-pub(crate) fn encode(status: &ClusterStatus) -> OwnFindings {
+/// Whether a finding is one of another process than `own`, which `add` has put into the status.
+pub(crate) fn is_passed_on(finding: &Finding, own: &Subject) -> bool {
+    finding.kind == FindingKind::MasterKey && finding.subject != *own
+}
+
+/// Returns the findings of this process, whose subject is `own`, for its report.
+pub(crate) fn encode(status: &ClusterStatus, own: &Subject) -> OwnFindings {
     let cut = |mut text: String| {
         text.truncate(text.floor_char_boundary(TEXT_LEN_MAX));
         text
     };
-    let own = status.findings.iter().filter(|one| one.is_among(&KINDS));
-    let findings = own.map(|finding| {
+    let is_own = |finding: &&Finding| finding.is_among(&KINDS) && !is_passed_on(finding, own);
+    let findings = status.findings.iter().filter(is_own).map(|finding| {
         let advice = status.advice(finding);
         // A part of a command would do something else than the whole.
         let command = advice.command.filter(|line| line.len() <= TEXT_LEN_MAX);
@@ -49,24 +54,30 @@ pub(crate) fn encode(status: &ClusterStatus) -> OwnFindings {
     }
 }
 
-/// Adds the findings of the other processes in `list` to the state of the alerts. This process has the `role`
-/// and the `name`. `list` is `None` if it runs all roles.
+/// Adds the findings of the other processes in `list`: those about master keys to the status, and all to the state
+/// of the alerts. This process has the `role` and the `name`. `list` is `None` if it runs all roles.
 pub(crate) fn add(status: &mut ClusterStatus, role: Role, name: &str, list: Option<&ProcessList>) {
-    let (Some(alerts), Some(list)) = (&mut status.alerts, list) else {
+    let Some(list) = list else {
         return;
     };
-    alerts.checked_processes.push(subject_of(role, name));
+    let own = subject_of(role, name);
+    let mut checked = vec![own.clone()];
+    let mut findings = Vec::new();
     for process in list.processes.iter().filter(|one| !one.is_caller) {
         if let Some(report) = &process.report
             && let Some(reported) = &report.own_findings
         {
             let subject = subject_of(process.role, &report.name);
-            let findings = reported.findings.iter();
-            alerts
-                .own_findings
-                .extend(findings.filter_map(|one| decode(one, &subject)));
-            alerts.checked_processes.push(subject);
+            let of_process = reported.findings.iter();
+            findings.extend(of_process.filter_map(|one| decode(one, &subject)));
+            checked.push(subject);
         }
+    }
+    let passed_on = findings.iter().filter(|finding| is_passed_on(finding, &own));
+    status.findings.extend(passed_on.cloned());
+    if let Some(alerts) = &mut status.alerts {
+        alerts.own_findings.append(&mut findings);
+        alerts.checked_processes.append(&mut checked);
     }
 }
 
@@ -79,4 +90,50 @@ fn decode(reported: &ReportedFinding, subject: &Subject) -> Option<Finding> {
         "" => finding.repeat_cure(cure),
         command => finding.repeat_cure_with(&cure, printable::line(command)),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_admin_api::status::example;
+    use cairn_cluster_client::reports::{ListedProcess, ProcessReport};
+    use cairn_types::id::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn wrong_key_of_a_node_is_in_every_status_but_in_no_other_report() {
+        let of_node = ClusterStatus {
+            findings: vec![
+                FindingKind::MasterKey.about("cairn1", "it cannot decrypt"),
+                FindingKind::KeyFileReadable.about("cairn1", "others may read"),
+            ],
+            ..example()
+        };
+        let report = ProcessReport {
+            name: "cairn1".to_owned(),
+            own_findings: Some(encode(&of_node, &"cairn1".into())),
+            ..ProcessReport::default()
+        };
+        let list = ProcessList {
+            processes: vec![ListedProcess {
+                node: NodeId::new(1),
+                role: Role::Meta,
+                report: Some(report),
+                is_caller: false,
+            }],
+            ..ProcessList::default()
+        };
+        let mut status = ClusterStatus {
+            findings: Vec::new(),
+            alerts: None,
+            ..example()
+        };
+
+        add(&mut status, Role::Gateway, "cairn1", Some(&list));
+
+        assert_eq!(status.findings.len(), 1);
+        assert!(status.has_finding(&[FindingKind::MasterKey]));
+        let gateway = subject_of(Role::Gateway, "cairn1");
+        assert_eq!(encode(&status, &gateway).findings, []);
+    }
 }
