@@ -507,6 +507,9 @@ pub(crate) enum AdminCommand {
     Provision {
         /// TOML or YAML file with the users and buckets.
         file: PathBuf,
+        /// Only show the changes, with the number of objects that each new rule of expiry would delete at once.
+        #[arg(long)]
+        dry_run: bool,
     },
     /// Move in from MinIO or another S3 server: buckets, users and policies.
     #[command(subcommand)]

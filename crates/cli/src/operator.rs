@@ -205,7 +205,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::Events(command) => events::run(&cli()?, command)?,
         AdminCommand::Replication(command) => return replication::run(&cli()?, command),
         AdminCommand::Rewind(arguments) => return rewind::run(&cli()?, arguments),
-        AdminCommand::Provision { file } => provision::run(&cli()?, file)?,
+        AdminCommand::Provision { file, dry_run } => provision::run(&cli()?, file, *dry_run)?,
         AdminCommand::Import(command) => return import::run(&cli()?, command),
         AdminCommand::Alerts { command } => return alerts::run(&cli()?, *command),
         AdminCommand::Clock { command } => clock::run(&cli()?, command.as_ref())?,

@@ -39,7 +39,7 @@ pub enum FlagValue {
 }
 
 /// Values of the aliases that are set for this process.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Aliases {
     /// Values by name of variable or option. Unknown variables of other servers are included.
     values: BTreeMap<String, String>,

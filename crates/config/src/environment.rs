@@ -10,7 +10,7 @@ use crate::settings::{RawValue, SETTINGS, Setting};
 use crate::{ConfigError, toml_file, values};
 
 /// Environment variables whose names begin with `CAIRN_`, in any case.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Environment(Vec<(String, String)>);
 
 /// Variables that contain the root keys or name files with them, without the prefix `CAIRN_`.

@@ -26,6 +26,7 @@
 //! - `mode` applies the mode of the process to the settings.
 //! - `keys` finds the keys of the root user.
 //! - `start_files` detects changes of the files that a process reads only at its start.
+//! - `loaded_file` finds the settings that were edited in the file since the start.
 //!
 //! The settings with their defaults:
 //!
@@ -73,6 +74,7 @@ mod keys;
 mod lifecycle;
 mod limits;
 mod load;
+mod loaded_file;
 mod log;
 mod mode;
 mod named;
@@ -117,6 +119,7 @@ pub use keys::{RootCredentials, RootKeys};
 use lifecycle::LifecycleSection;
 pub use load::ConfigError;
 use load::SettingOrigins;
+pub use loaded_file::LoadedFile;
 use log::LogSection;
 pub use log::{LogFormatName, LogOutputName};
 pub use period::Period;
@@ -204,6 +207,9 @@ pub struct Config {
     /// Files from which these settings and the root keys were read.
     #[serde(skip)]
     pub start_files: StartFiles,
+    /// Configuration file; `None` if there is none that could be read again.
+    #[serde(skip)]
+    pub loaded_file: Option<LoadedFile>,
     #[serde(skip)]
     origins: SettingOrigins,
     /// Problems that were found before logging started, and that do not stop the start.
@@ -265,6 +271,7 @@ mod tests {
     fn empty_file_means_the_defaults() {
         let mut config = load("", &[]).unwrap();
         config.start_files = StartFiles::default();
+        config.loaded_file = None;
         assert_eq!(config, Config::default());
     }
 

@@ -11,7 +11,7 @@ use toml::{Table, Value};
 
 use crate::settings::Setting;
 use crate::toml_file::Mistake;
-use crate::{Aliases, Config, Environment, RemoteBucket, StartFiles, file, keys, values};
+use crate::{Aliases, Config, Environment, LoadedFile, RemoteBucket, StartFiles, file, keys, values};
 
 /// Reason why a configuration is rejected. Each message is one line that names the file, variable or setting.
 #[derive(Debug, thiserror::Error)]
@@ -146,7 +146,7 @@ impl Config {
     }
 
     /// Applies all sources, and checks the result. `choose_mode` gets the value of `dev.container`.
-    fn merge(
+    pub(super) fn merge(
         file: Option<&Path>,
         environment: &Environment,
         aliases: &Aliases,
@@ -158,6 +158,8 @@ impl Config {
             .chain(keys::named_files(environment, aliases));
         let start_files = StartFiles::record(paths);
         let (from_file, named_of_file) = file.map(file::read).transpose()?.unwrap_or_default();
+        let of_file = (from_file.as_slice(), named_of_file.as_slice());
+        let loaded_file = file.and_then(|path| LoadedFile::record(path, of_file, environment, aliases));
         let from_environment = environment.assignments()?;
         // `dev.container` selects the defaults, so it is needed before all other settings.
         let mut assignments = from_file.iter().chain(&from_environment);
@@ -178,6 +180,7 @@ impl Config {
         let values = draft.sections.try_into();
         let mut config = Self {
             start_files,
+            loaded_file,
             origins: draft.origins,
             warnings: draft.warnings,
             doubts: draft.doubts,

@@ -93,12 +93,23 @@ impl Family {
     }
 }
 
+impl NamedAssignment {
+    /// Returns the full name of the setting, and the value; `None` for an empty value, which counts as not set.
+    pub(super) fn entry(&self) -> Option<(String, String)> {
+        let NamedSetting { section, name, key, .. } = &self.setting;
+        let value = plain(&self.typed);
+        (!value.is_empty()).then(|| (format!("{section}.{name}.{key}"), value))
+    }
+}
+
 impl Config {
     /// Applies values in rising order of precedence. An empty value counts as not set.
     pub(super) fn assign_named(&mut self, assignments: impl Iterator<Item = NamedAssignment>) {
-        for assignment in assignments.filter(|one| !plain(&one.typed).is_empty()) {
+        for assignment in assignments {
+            let Some((full_name, _)) = assignment.entry() else {
+                continue;
+            };
             let setting = assignment.setting;
-            let full_name = [setting.section, &setting.name, setting.key].join(".");
             self.origins.insert(full_name, assignment.origin);
             (setting.set)(self, &setting.name, setting.key, &assignment.typed);
         }

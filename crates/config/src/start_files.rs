@@ -38,7 +38,7 @@ impl std::fmt::Debug for StartFiles {
 }
 
 /// Returns `None` for an unreadable file, and for a pipe, whose content can be read only once.
-fn content_hash(path: &Path) -> Option<u64> {
+pub(super) fn content_hash(path: &Path) -> Option<u64> {
     if !path.is_file() {
         return None;
     }

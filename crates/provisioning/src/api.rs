@@ -6,6 +6,7 @@ use cairn_access_admin::users::Subject;
 use cairn_admin_api::bodies::{ErrorResponse, json_of, read};
 use futures::future::BoxFuture;
 
+use crate::apply::preview::preview;
 use crate::apply::{apply, check, user};
 use crate::declaration::Declaration;
 use crate::managed;
@@ -13,6 +14,9 @@ use crate::managed;
 /// Path of the endpoint that checks a list of declarations. It changes nothing, but requires POST because the
 /// list is in the body.
 pub const CHECK_PATH: &str = "/admin/v1/check-provisioning";
+
+/// Path of the endpoint that describes the changes that a checked list of declarations would make. It changes nothing.
+pub const PREVIEW_PATH: &str = "/admin/v1/preview-provisioning";
 
 /// Path of the endpoint that applies one declaration.
 pub const APPLY_PATH: &str = "/admin/v1/provision";
@@ -35,6 +39,8 @@ pub const MANAGE_PATH: &str = "/admin/v1/provision-managed";
 pub enum ProvisionCall {
     /// A POST to [`CHECK_PATH`].
     Check,
+    /// A POST to [`PREVIEW_PATH`].
+    Preview,
     /// A POST to [`APPLY_PATH`].
     Apply,
     /// A POST to [`APPLY_USER_PATH`].
@@ -61,6 +67,10 @@ pub fn serve<'a>(
             ProvisionCall::Check => {
                 let entries: Vec<Declaration> = read(body)?;
                 json_of(&check(admin, &entries).await?)
+            }
+            ProvisionCall::Preview => {
+                let entries: Vec<Declaration> = read(body)?;
+                json_of(&preview(admin, &entries).await?)
             }
             ProvisionCall::Apply => json_of(&apply(admin, &read(body)?).await?),
             ProvisionCall::ApplyUser => {

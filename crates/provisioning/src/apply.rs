@@ -2,11 +2,12 @@
 //!
 //! Provisioning has two phases. [`check`] compares all entries with the cluster and changes nothing. [`apply`]
 //! then applies one entry at a time. A file that conflicts with the cluster therefore has no effect, unless
-//! another client causes the conflict between the two phases.
+//! another client causes the conflict between the two phases. Between them, `preview` describes what `apply` would change.
 
 mod bucket;
 mod forecast;
 mod grant;
+pub(crate) mod preview;
 mod principals;
 pub(crate) mod user;
 
@@ -47,7 +48,7 @@ impl Provisioned {
     }
 
     /// Whether anything was changed.
-    pub(crate) const fn is_changed(&self) -> bool {
+    pub const fn is_changed(&self) -> bool {
         match self {
             Self::User(result) => result.changed,
             Self::Bucket(result) => result.changed,

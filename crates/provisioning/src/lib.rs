@@ -19,7 +19,7 @@
 //!
 //! A new setting of buckets needs a field in `declaration/bucket.rs`, its key in `file/bucket.rs`,
 //! its stored form in `declaration/bucket/validate.rs`, and, unless it is stored as a document, a
-//! comparison in `apply/bucket/changes.rs`.
+//! comparison in `apply/bucket/changes.rs`. `apply/preview/bucket.rs` describes its change.
 //!
 //! # Modules
 //!
@@ -48,6 +48,7 @@ mod run;
 #[cfg(test)]
 mod test_cluster;
 
+pub use apply::preview::{Effect, EntryPreview};
 pub use apply::{BucketChangeResult, Provisioned};
 pub use conflict::{Conflict, Rejection};
 pub use file::{Plan, is_provisioning_file};

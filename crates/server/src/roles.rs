@@ -151,6 +151,7 @@ async fn serve(setup: RoleSetup, signals: StopSignals) -> Result<()> {
     };
     let mut signals = Signals::new(signals, &context.tasks);
     let checks = SelfChecks::default();
+    cairn_startup::edited_file::watch(&config, Some(role), &checks, &context.tasks);
     let transport =
         Transport::load(&config, role, &context.metrics, &checks, &context.tasks).await?;
     let console_listener = sockets::bind(config.console.address, "console.address").await?;

@@ -160,6 +160,7 @@ impl Roles {
         if replaces_lost {
             clients.renew_lost_keys(&services.keys, secrets).await;
         }
+        cairn_startup::edited_file::watch(config, None, &checks, &self.client_tasks);
         let mut admin = services.admin(config, monitor.with_self_checks(checks));
         let places = remotes.places.clone();
         places.connect(&clients.meta, &clients.topology);

@@ -9,6 +9,7 @@
 //!
 //! - `system` handles signals, sockets, open files, the umask and the time limits of a stop.
 //! - `settings` converts the settings to the types of the lower crates.
+//! - `edited_file` notices that the configuration file was edited after the start.
 //! - `context` holds the clock, the metrics and the tasks of the process.
 //! - `keys` loads and saves the files of master keys, and prepares the cluster keys at the start.
 //! - `certificate` loads TLS certificates, and reloads them when their files change.
@@ -29,6 +30,7 @@ pub mod backup;
 pub mod certificate;
 pub mod clients;
 pub mod context;
+pub mod edited_file;
 pub mod gateway;
 pub mod keys;
 pub mod monitoring;

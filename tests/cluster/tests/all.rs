@@ -61,3 +61,4 @@ mod storage_classes;
 mod storm;
 mod tls;
 mod write_probe;
+mod wrong_key;

@@ -187,7 +187,7 @@ fn deleted_bucket_comes_back_through_another_leader() {
     cluster.finish(&[]);
 }
 
-fn start(label: &str, arguments: &[&str]) -> Cluster {
+pub(crate) fn start(label: &str, arguments: &[&str]) -> Cluster {
     let common = [
         "--storage=2",
         "--gateways=1",
@@ -197,7 +197,7 @@ fn start(label: &str, arguments: &[&str]) -> Cluster {
     start_cluster(label, &[&common[..], arguments].concat())
 }
 
-fn root_leader(cluster: &Cluster) -> String {
+pub(crate) fn root_leader(cluster: &Cluster) -> String {
     let status = cluster.status();
     status.group(0).unwrap().leader.clone().unwrap()
 }

@@ -52,6 +52,7 @@ fn each_admin_call_is_recorded_with_its_caller_and_parameters_but_no_secret() {
         records.iter().map(summary).collect::<Value>(),
         json!([
             ["check-provisioning", "success", ACCESS_KEY],
+            ["preview-provisioning", "success", ACCESS_KEY],
             ["provision", "success", ACCESS_KEY],
             ["identity-barrier", "success", ACCESS_KEY],
             ["remove-user", "failed", ACCESS_KEY],
@@ -63,9 +64,9 @@ fn each_admin_call_is_recorded_with_its_caller_and_parameters_but_no_secret() {
             ["accept-place", "failed", ACCESS_KEY],
         ])
     );
-    assert_eq!(records[1]["parameters"]["account"]["id"], "111122223333");
-    assert_eq!(records[3]["parameters"], json!({"id": "nobody"}));
-    assert_eq!(records[7]["parameters"], json!({"PolicyName": "all"}));
-    assert_eq!(records[5]["client"], "127.0.0.1");
-    assert!(records[5]["principal"].is_null() && records[6]["principal"].is_string());
+    assert_eq!(records[2]["parameters"]["account"]["id"], "111122223333");
+    assert_eq!(records[4]["parameters"], json!({"id": "nobody"}));
+    assert_eq!(records[8]["parameters"], json!({"PolicyName": "all"}));
+    assert_eq!(records[6]["client"], "127.0.0.1");
+    assert!(records[6]["principal"].is_null() && records[7]["principal"].is_string());
 }

@@ -171,6 +171,34 @@ impl Grants {
         })
     }
 
+    /// Returns the level of the grant that a user of the default account has for exactly this location, in any of its
+    /// forms; `None` if there is no such grant, user or bucket.
+    ///
+    /// # Errors
+    /// When the metadata is unavailable.
+    pub fn level_of<'a>(
+        &'a self,
+        directory: &'a Directory,
+        who: &'a str,
+        location: &'a BucketFolder,
+    ) -> BoxFuture<'a, Result<Option<Level>, GrantError>> {
+        Box::pin(async move {
+            let Some(holder) = Holder::find(directory, DEFAULT_ACCOUNT, who) else {
+                return Ok(None);
+            };
+            let Some(read) = self.settings_of(Some(&location.bucket)).try_next().await? else {
+                return Ok(None);
+            };
+            let scope = Scope::Exactly(location.clone());
+            let mut entries = held::entries(holder.permissions());
+            entries.retain(|entry| scope.includes(entry) && entry.covers(&read.bucket, directory));
+            let in_policy = SharedGrants::of(&read).grants.into_iter();
+            let in_policy = in_policy.filter(|grant| is_selected(grant, directory, holder, &scope));
+            entries.extend(in_policy.map(|grant| grant.entry));
+            Ok(entries.iter().map(|entry| entry.level).max())
+        })
+    }
+
     /// Removes grants in all their forms. On success, they have ended on every gateway.
     ///
     /// # Errors

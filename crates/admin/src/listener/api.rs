@@ -305,6 +305,7 @@ endpoints! {
     POST, PROVISIONING_BODY_LIMIT {
         CheckProvisioning = provision::CHECK_PATH => call_provisioning(admin, ProvisionCall::Check, body),
         ImportIdentity = import::IDENTITY_PATH => import::identity(admin, read(body)?),
+        PreviewProvisioning = provision::PREVIEW_PATH => call_provisioning(admin, ProvisionCall::Preview, body),
         Provision = provision::APPLY_PATH => call_provisioning(admin, ProvisionCall::Apply, body),
         ProvisionManaged = provision::MANAGE_PATH => call_provisioning(admin, ProvisionCall::Manage, body),
     }

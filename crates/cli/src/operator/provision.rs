@@ -4,66 +4,108 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 use cairn_admin_api::peer::CommandError;
-use cairn_provisioning::api::{APPLY_PATH, APPLY_USER_PATH, BARRIER_PATH, CHECK_PATH};
+use cairn_admin_api::printable;
+use cairn_provisioning::api::{APPLY_PATH, APPLY_USER_PATH, BARRIER_PATH, CHECK_PATH, PREVIEW_PATH};
 use cairn_provisioning::declaration::Declaration;
-use cairn_provisioning::{Plan, Provisioned};
+use cairn_provisioning::{Effect, EntryPreview, Plan, Provisioned};
 use cairn_s3::dialect::Dialect;
 use http::StatusCode;
+use serde::Serialize;
 
 use super::{Cli, block_on, report_line};
 
-/// Checks a provisioning file against the cluster, and then applies its entries in order.
-pub(super) fn run(cli: &Cli, file: &Path) -> Result<()> {
+/// Result of one entry with the settings that it has changed, in the format of `--json`.
+#[derive(Serialize)]
+struct AppliedEntry {
+    #[serde(flatten)]
+    result: Provisioned,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    changes: Vec<String>,
+}
+
+/// Checks a provisioning file against the cluster, and then applies its entries in order, unless `is_dry_run`.
+pub(super) fn run(cli: &Cli, file: &Path, is_dry_run: bool) -> Result<()> {
     // The cluster's dialect is not available here. The file is read with the more lenient one, and the server
     // checks it again with its own.
     let plan = Plan::read(&[file.to_owned()], &[], Dialect::Ceph)?;
     for warning in &plan.warnings {
         report_line(&format!("cairn: warning: {warning}"));
     }
-    let results = block_on(apply(cli, &plan))??;
-    cli.print(&results, || {
-        let lines: Vec<&str> = results.iter().map(Provisioned::done).collect();
-        lines.join("\n")
-    })
+    if plan.declarations.is_empty() {
+        let text = || format!("{} has no entries, so there is nothing to change", file.display());
+        return cli.print(&plan.declarations, text);
+    }
+    let previews = block_on(check_and_preview(cli, &plan))??;
+    if is_dry_run {
+        let previews =
+            previews.context("the server runs an earlier release, which has no dry run: upgrade it first")?;
+        return cli.print(&previews, || {
+            let lines: String = previews.iter().map(preview_text).collect();
+            lines + "nothing was changed: run the command without --dry-run to apply the file"
+        });
+    }
+    let mut applied = Vec::new();
+    let ended = block_on(apply(cli, &plan, previews.unwrap_or_default(), &mut applied))?;
+    let text = || -> String {
+        let entries = applied.iter();
+        entries.map(|entry| with_changes(entry.result.done(), &entry.changes)).collect()
+    };
+    if ended.is_err() && !applied.is_empty() {
+        report_line(text().trim_end());
+    }
+    ended?;
+    cli.print(&applied, text)
 }
 
-async fn apply(cli: &Cli, plan: &Plan) -> Result<Vec<Provisioned>> {
+/// Fails if the cluster rejects an entry. Returns `None` if the server runs an earlier release, which has no preview.
+async fn check_and_preview(cli: &Cli, plan: &Plan) -> Result<Option<Vec<EntryPreview>>> {
     let entries = &plan.declarations;
-    if entries.is_empty() {
-        return Ok(Vec::new());
-    }
-    match cli.api.change(CHECK_PATH, entries).await {
-        Ok(None) => {}
-        Ok(Some(rejection)) => bail!(plan.describe(&rejection)),
+    match unless_unknown_path(cli.api.change(CHECK_PATH, entries).await)? {
+        Some(None) => unless_unknown_path(cli.api.change(PREVIEW_PATH, entries).await),
+        Some(Some(rejection)) => bail!(plan.describe(&rejection)),
         // A server of an earlier release does not have the check, but it can provision users.
+        None if entries.iter().all(|entry| matches!(entry, Declaration::User(_))) => Ok(None),
+        None => bail!(
+            "the server runs an earlier release, which can only create and update users: upgrade it first"
+        ),
+    }
+}
+
+/// Converts the response of an endpoint that changes nothing; `None` if the server does not have that endpoint.
+fn unless_unknown_path<T>(response: Result<T, CommandError>) -> Result<Option<T>> {
+    match response {
+        Ok(value) => Ok(Some(value)),
         Err(CommandError::Refused {
             status: StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED,
             ..
-        }) => {
-            if !entries
-                .iter()
-                .all(|entry| matches!(entry, Declaration::User(_)))
-            {
-                bail!(
-                    "the server runs an earlier release, which can only create and update users: upgrade it first"
-                );
-            }
-        }
+        }) => Ok(None),
         Err(CommandError::Unknown { url, reason }) => {
             bail!("no response from {url} ({reason}): nothing was changed");
         }
-        Err(error) => return Err(error.into()),
+        Err(error) => Err(error.into()),
     }
-    let mut results = Vec::new();
-    for entry in entries {
+}
+
+/// Applies the entries, and adds each result to `applied`, which is therefore complete after a failure too.
+async fn apply(
+    cli: &Cli,
+    plan: &Plan,
+    previews: Vec<EntryPreview>,
+    applied: &mut Vec<AppliedEntry>,
+) -> Result<()> {
+    let mut previews = previews.into_iter();
+    for entry in &plan.declarations {
         let done = match entry {
             // Servers of earlier releases have only this endpoint.
             Declaration::User(spec) => cli.api.change(APPLY_USER_PATH, spec).await,
             _ => cli.api.change(APPLY_PATH, entry).await,
         };
-        results.push(done.with_context(|| format!("cannot provision {}", entry.subject()))?);
+        let result: Provisioned = done.with_context(|| format!("cannot provision {}", entry.subject()))?;
+        let preview = previews.next().filter(|_| result.is_changed());
+        let changes = preview.map(|preview| preview.changes).unwrap_or_default();
+        applied.push(AppliedEntry { result, changes });
     }
-    if results.iter().any(Provisioned::needs_barrier) {
+    if applied.iter().any(|entry| entry.result.needs_barrier()) {
         match cli.api.get(BARRIER_PATH).await {
             // A server of an earlier release has no barrier.
             Ok(())
@@ -76,5 +118,25 @@ async fn apply(cli: &Cli, plan: &Plan) -> Result<Vec<Provisioned>> {
             ),
         }
     }
-    Ok(results)
+    Ok(())
+}
+
+fn preview_text(preview: &EntryPreview) -> String {
+    let subject = &preview.subject;
+    let head = match preview.effect {
+        Effect::Create => format!("would create {subject}"),
+        Effect::Update => format!("would update {subject}"),
+        Effect::Delete => format!("would delete {subject}"),
+        Effect::None => format!("{subject} needs no change"),
+    };
+    with_changes(&head, &preview.changes)
+}
+
+/// Returns the lines of an entry, with its changes indented below `head`.
+fn with_changes(head: &str, changes: &[String]) -> String {
+    let mut text = format!("{head}\n");
+    for change in changes {
+        text.extend(["  ", &printable::line(change), "\n"]);
+    }
+    text
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use askama::Template;
-use cairn_admin_api::status::{ClusterStatus, FindingKind, NodeState};
+use cairn_admin_api::status::{ClusterStatus, Finding, FindingKind, NodeState};
 use cairn_admin_api::units::Roughly;
 
 use super::action::Action;
@@ -81,8 +81,8 @@ impl HealthPage<'_> {
     /// Returns the state of reads or of writes, which these kinds of findings obstruct.
     fn service(&self, obstacles: [FindingKind; 2], is_known: bool) -> &'static str {
         let obstacles = [obstacles, [FindingKind::NoLeader, FindingKind::MasterKey]].concat();
-        let is_obstacle = |finding| {
-            Finding::is_among(finding, &obstacles) && !self.status.is_key_of_metadata_node(finding)
+        let is_obstacle = |finding: &Finding| {
+            finding.is_among(&obstacles) && !self.status.is_key_of_metadata_node(finding)
         };
         if self.status.findings.iter().any(is_obstacle) {
             text::health::failing()

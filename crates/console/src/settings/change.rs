@@ -23,6 +23,7 @@ pub(crate) struct Review {
     /// Meaning of `document`.
     pub(super) sentences: Vec<Sentence>,
     pub(super) warning: Option<&'static str>,
+    pub(super) prefix_warnings: Vec<String>,
     /// Mistakes in `document`, if it is a bucket policy.
     pub(super) mistakes: Vec<Mistake>,
     pub(super) difference: Difference,
@@ -93,6 +94,7 @@ pub(crate) async fn review(
         base: stored.fingerprint(),
         sentences: section.sentences(&proposed),
         warning: (section.warning)(stored, &proposed),
+        prefix_warnings: section.prefix_warnings(&stored.document, &proposed),
         difference: Difference::new(&json::pretty(&stored.document), &document),
         document,
     })

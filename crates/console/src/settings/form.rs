@@ -47,6 +47,8 @@ pub(super) type Choices = &'static [(&'static str, &'static str)];
 pub(super) enum Input {
     /// Text whose spaces count.
     Text,
+    /// Like `Text`, for the start of keys.
+    Prefix,
     /// ARN of a receiver of events, with suggestions.
     Receiver,
     Number,
@@ -90,6 +92,13 @@ impl Form {
             .iter()
             .map(|row| row.iter().map(fill).collect())
             .collect()
+    }
+
+    /// Returns the prefixes of keys that a rule has.
+    pub(super) fn prefixes(&self, rule: &Value) -> Vec<String> {
+        let fields = self.fill(rule).into_iter().flatten();
+        let prefixes = fields.filter(|filled| matches!(filled.field.input, Input::Prefix));
+        prefixes.flat_map(|filled| filled.values).collect()
     }
 
     /// Returns the rule with the changes of a submitted form. `submitted` returns the values of a field.
@@ -158,9 +167,9 @@ impl Field {
         let number =
             |number: Option<u64>, error| number.map(Value::from).ok_or(PageError::invalid(error));
         Ok(match self.input {
-            Input::Text if !typed.is_empty() => typed.into(),
+            Input::Text | Input::Prefix if !typed.is_empty() => typed.into(),
             _ if typed.trim().is_empty() => Value::Null,
-            Input::Text | Input::Receiver | Input::OneOf(_) | Input::Menu(_) => typed.trim().into(),
+            Input::Text | Input::Prefix | Input::Receiver | Input::OneOf(_) | Input::Menu(_) => typed.trim().into(),
             Input::Number => number(
                 typed.trim().parse().ok(),
                 text::settings::not_a_number(self.label),

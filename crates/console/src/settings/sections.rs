@@ -138,6 +138,16 @@ impl Section {
         changed
     }
 
+    /// Returns a sentence for each prefix of a new or changed rule that probably matches nothing that was meant.
+    pub(super) fn prefix_warnings(&self, stored: &Value, proposed: &Value) -> Vec<String> {
+        let known = self.rules_of(stored);
+        let rules = self.rules_of(proposed).into_iter();
+        let changed = rules.filter(|rule| !known.contains(rule));
+        let prefixes = changed.flat_map(|rule| self.form.prefixes(rule));
+        let warnings = prefixes.filter_map(|prefix| cairn_config::prefix::warning(&prefix));
+        warnings.map(text::settings::doubtful_prefix).collect()
+    }
+
     fn rules_of<'a>(&self, document: &'a Value) -> Vec<&'a Value> {
         let Some(RuleLists { lists, .. }) = self.rules else {
             return vec![document];

@@ -150,7 +150,7 @@ async fn check_format(buckets: &BucketAdmin, desired: &DesiredBucket) -> Result<
 
 /// Returns the settings that must change. If the bucket does not exist (`current` is `None`), they are
 /// the changes that a new bucket would need.
-fn needed_changes(
+pub(super) fn needed_changes(
     buckets: &BucketAdmin,
     desired: &DesiredBucket,
     owner: Option<&str>,
@@ -250,6 +250,7 @@ mod tests {
             dialect: Dialect::Aws,
             blocks_public_access: false,
             is_reserved_name: |_| false,
+lifecycle_day: cairn_lifecycle::Day::REAL,
         };
         BucketAdmin::new(Buckets::new(meta), options)
     }

@@ -1,5 +1,6 @@
 use cairn_access_admin::users::Subject;
 
+use super::preview::{Effect, preview};
 use super::{apply, check};
 use crate::test_cluster::TestCluster;
 
@@ -16,17 +17,45 @@ grants:
   - {user: alice, bucket: photos, access: write}
 ";
 
-/// Checks and applies a file, and returns the subjects of the entries that changed something.
+/// Checks and applies a file, and returns the subjects of the entries that changed something. Asserts that the
+/// preview has announced exactly these.
 async fn changed_by(cluster: &TestCluster, text: &str) -> Vec<String> {
     let entries = cluster.plan(text).declarations;
     assert_eq!(check(&cluster.admin, &entries).await, Ok(None));
+    let mut announced = preview(&cluster.admin, &entries).await.unwrap();
+    announced.retain(|entry| entry.effect != Effect::None);
     let mut subjects = Vec::new();
     for entry in &entries {
         if apply(&cluster.admin, entry).await.unwrap().is_changed() {
             subjects.push(entry.subject());
         }
     }
+    assert!(announced.iter().map(|entry| &entry.subject).eq(&subjects), "{announced:?}");
     subjects
+}
+
+#[tokio::test(start_paused = true)]
+async fn preview_names_each_setting_and_no_secret() {
+    let cluster = TestCluster::start().await;
+    changed_by(&cluster, ALL_KINDS).await;
+    let text = ALL_KINDS.replace("-secret", "-other").replace("days: 7", "days: 1");
+    let entries = cluster.plan(&text.replace("team: a", "team: b")).declarations;
+
+    let previews = preview(&cluster.admin, &entries).await.unwrap();
+
+    let mut lines: Vec<String> = previews.into_iter().flat_map(|entry| entry.changes).collect();
+    lines.sort();
+    assert_eq!(
+        lines,
+        [
+            "access key ALICE1: another secret",
+            "access key ALICE2: another secret",
+            "access key SALES1: another secret",
+            "expiry under \"tmp/\": objects after 1 day; 0 objects due now",
+            "expiry: all earlier lifecycle rules are removed",
+            "tags: team=b",
+        ]
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -71,11 +71,7 @@ async fn apply_identity(
     users.check_master_key(&directory)?;
     let id = account.id.clone();
     let entry = directory.accounts().account(&id);
-    let desired = Account {
-        is_suspended: entry.is_some_and(|entry| entry.account.is_suspended),
-        created: entry.map_or(account.created, |entry| entry.account.created),
-        ..account
-    };
+    let desired = desired_account(account, entry.map(|entry| &entry.account));
     let is_account_current = entry.is_some_and(|entry| entry.account == desired);
     let is_key_current = users.has_key_pair(&directory, &id, &pair)?;
     if !is_account_current {
@@ -102,4 +98,13 @@ async fn apply_identity(
     }
     let text = format!("created {subject} {id}");
     Ok(UserChangeResult::new(&id, true, text).with_warning(inheritance))
+}
+
+/// Returns a declared account with the parts of the stored one that no file changes.
+pub(super) fn desired_account(declared: Account, stored: Option<&Account>) -> Account {
+    Account {
+        is_suspended: stored.is_some_and(|stored| stored.is_suspended),
+        created: stored.map_or(declared.created, |stored| stored.created),
+        ..declared
+    }
 }

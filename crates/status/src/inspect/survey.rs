@@ -1,7 +1,7 @@
 //! Part of the status that the groups and nodes report: the queries, and the order of the checks on their responses.
 
 use cairn_admin_api::status::{
-    ClusterStatus, Finding, MasterKeyStatus, STATUS_TIMEOUT, ServerStatus,
+    ClusterStatus, Finding, MasterKeyStatus, STATUS_TIMEOUT, ServerStatus, Subject,
 };
 use cairn_admin_api::units::name_order;
 use cairn_cluster_client::reports::{ProcessList, ProcessReport, Role, WriteHealth};

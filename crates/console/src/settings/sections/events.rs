@@ -77,7 +77,7 @@ const FIELDS: &[&[Field]] = &[
     &[Field::new(RECEIVER, text::events::receiver(), Input::Receiver).hint(text::events::receiver_hint())],
     &[Field::new(pointer!(Rule: Events), text::events::title(), Input::AnyOf(EVENTS))],
     &[
-        Field::new(PREFIX, text::settings::prefix(), Input::Text),
+        Field::new(PREFIX, text::settings::prefix(), Input::Prefix),
         Field::new(SUFFIX, text::events::suffix(), Input::Text),
     ],
 ];

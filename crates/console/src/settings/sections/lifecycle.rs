@@ -72,7 +72,7 @@ const FIELDS: &[&[Field]] = &[
         Field::new(pointer!(Rule: ID), text::settings::rule_name(), Input::Text),
         Field::new(pointer!(Rule: Status), text::lifecycle::status(), Input::Menu(STATES)),
     ],
-    &[Field::new(PREFIX, text::settings::prefix(), Input::Text).hint(text::lifecycle::prefix_hint())],
+    &[Field::new(PREFIX, text::settings::prefix(), Input::Prefix).hint(text::lifecycle::prefix_hint())],
     &[
         Field::new(pointer!(Rule: Expiration.Days), text::lifecycle::expire_days(), Input::Number),
         Field::new(UPLOAD_DAYS, text::lifecycle::upload_days(), Input::Number),

@@ -67,3 +67,13 @@ fn notification_moves_to_the_list_for_its_new_receiver() {
         json!({"TopicConfigurations": [{"TopicArn": topic, "Events": events}]})
     );
 }
+
+#[test]
+fn doubtful_prefix_draws_a_warning_only_in_a_new_rule() {
+    let rule = |prefix: &str| json!({"Filter": {"Prefix": prefix}, "Expiration": {"Days": 7}});
+    let stored = json!({"Rules": [rule("/kept/")]});
+    let proposed = json!({"Rules": [rule("/kept/"), rule("old/*"), rule("logs/")]});
+    let warnings = lifecycle::SECTION.prefix_warnings(&stored, &proposed);
+    assert_eq!(warnings.len(), 1);
+    assert!(warnings[0].contains("old/*"), "{warnings:?}");
+}

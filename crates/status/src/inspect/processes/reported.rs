@@ -1,4 +1,5 @@
-//! Findings that processes report about themselves: obstacles to a restart, and certificates that end. Does no I/O.
+//! Findings that processes report about themselves: obstacles to a restart, edited files, and certificates that end.
+//! Does no I/O.
 
 use cairn_admin_api::printable;
 use cairn_admin_api::status::{Finding, FindingKind, Subject};
@@ -43,6 +44,7 @@ pub(crate) fn check(
     let mut findings = Vec::new();
     for process in others.chain([own]) {
         findings.extend(process.check_restart());
+        findings.extend(process.check_edit());
         for certificate in &process.report.certificates {
             findings.extend(process.check_certificate(certificate, now));
         }
@@ -75,6 +77,16 @@ impl CheckedProcess<'_> {
             let obstacle = printable::line(obstacle);
             let message = format!("{title} could not start again: {obstacle}");
             FindingKind::RestartBlocked.about(self.subject(), message)
+        })
+    }
+
+    fn check_edit(&self) -> Option<Finding> {
+        let edit = &self.report.unloaded_edit;
+        (!edit.is_empty()).then(|| {
+            let title = self.title();
+            let cause = format!("{title} has not loaded the changes in {}", printable::line(edit));
+            let finding = FindingKind::ConfigNotLoaded.about(self.subject(), cause);
+            finding.cure("restart it, or undo the changes")
         })
     }
 

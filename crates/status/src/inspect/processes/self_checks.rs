@@ -12,7 +12,7 @@ use cairn_types::time::Timestamp;
 
 use super::reported::certificate_finding;
 
-/// Maximum length of `ProcessReport::restart_obstacle` in bytes.
+/// Maximum length of `ProcessReport::restart_obstacle` and `unloaded_edit` in bytes.
 const OBSTACLE_LEN_MAX: usize = 400;
 
 /// Latest results of the background checks of this process. Clones share them.
@@ -25,6 +25,7 @@ pub(crate) type AbandonedUploads = BTreeMap<String, u64>;
 #[derive(Debug, Default)]
 struct CheckResults {
     obstacles: BTreeMap<&'static str, String>,
+    unloaded_edit: String,
     certificates: BTreeMap<String, ReportedCertificate>,
     website_certificate: Option<ReportedCertificate>,
     abandoned_uploads: AbandonedUploads,
@@ -44,6 +45,14 @@ impl SelfChecks {
         } else {
             obstacles.remove(source);
         }
+    }
+
+    /// Records the path of the configuration file with the settings that were edited since the start, or that there
+    /// are none. The text is cut after 400 bytes.
+    pub fn set_unloaded_edit(&self, edit: Option<String>) {
+        let mut edit = edit.unwrap_or_default();
+        edit.truncate(edit.floor_char_boundary(OBSTACLE_LEN_MAX));
+        self.0.lock().unloaded_edit = edit;
     }
 
     /// Records a certificate in use, in place of the previous one of its setting.
@@ -77,7 +86,7 @@ impl SelfChecks {
         self.0.lock().own_findings = Some(findings);
     }
 
-    /// Returns `report` with the obstacle to a restart, the certificates and the own findings.
+    /// Returns `report` with the results of these checks.
     #[must_use]
     pub fn add_to(&self, report: ProcessReport) -> ProcessReport {
         let results = self.0.lock();
@@ -86,6 +95,7 @@ impl SelfChecks {
         let certificates = certificates.chain(&results.website_certificate);
         ProcessReport {
             restart_obstacle: obstacle.cloned().unwrap_or_default(),
+            unloaded_edit: results.unloaded_edit.clone(),
             certificates: certificates.cloned().collect(),
             own_findings: results.own_findings.clone(),
             ..report
