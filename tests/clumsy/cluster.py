@@ -114,9 +114,10 @@ class ClusterOperator(Operator):
         self.expect(self.is_whole_or_treat, "recovery", fault, RECOVERY_SECONDS)
 
     def is_whole_or_treat(self, status: Status) -> bool:
-        """Returns whether the status has no findings, and corrects `cluster.members` where it asks for that."""
-        messages = " ".join(finding["message"] for finding in status.findings if finding["kind"] == "restart-blocked")
-        if names := [name for name in self.running() if f" {name} could not start" in messages]:
+        """Returns whether the status has no findings, and restarts the processes that it names, with right files."""
+        kinds = ("restart-blocked", "config-not-loaded")
+        subjects = {finding["subject"] for finding in status.findings if finding["kind"] in kinds}
+        if names := [name for name in self.running() if name in subjects]:
             self.correct_members()
             self.halt(*names)
             self.start(*names)
@@ -198,6 +199,18 @@ def replace_metadata_nodes(operator: ClusterOperator) -> None:
     if operator.has_outdated_members():
         # A restart that fails has no second attempt, so the time to notice must pass before it.
         operator.watch(lambda status: status.reports({"restart-blocked"}))
+
+
+@action(1, when=lambda operator: not operator.mistakes)
+def edit_without_a_restart(operator: ClusterOperator) -> None:
+    operator.correct_members()
+    operator.script("up", "--no-start", "--set", f"log.slow_request={1 + next(operator.numbers)}s")
+
+    def names_all(status: Status) -> bool:
+        named = {finding["subject"] for finding in status.findings if finding["kind"] == "config-not-loaded"}
+        return named == set(operator.running())
+
+    operator.expect(names_all, "unnoticed", "the files of all processes were edited")
 
 
 def read_everything(operator: ClusterOperator, _is_healthy: bool) -> str | None:

@@ -59,6 +59,33 @@ def set_up_a_backup(operator: ClusterOperator) -> None:
     operator.mistakes.append(Mistake(SOME_NODES, give_to_all))
 
 
+@action(3, AREAS, when=is_at_ease)
+def give_a_node_another_key(operator: ClusterOperator) -> None:
+    """The node comes to lead. Only another node may make backups, which the cluster's key must restore."""
+    nodes = operator.running("meta")
+    node = operator.random.choice(nodes)
+    key_file = operator.new_place("other-key")
+    operator.shell.run(f"(umask 077; echo {operator.random.randbytes(32).hex()} > {key_file})")
+    operator.variables[node] = {"CAIRN_CLUSTER_MASTER_KEY_FILE": str(key_file)}
+    restart_each(operator, [node])
+
+    def give_the_right_key() -> None:
+        del operator.variables[node]
+        restart_each(operator, [name for name in operator.running("meta") if name == node])
+
+    operator.mistakes.append(Mistake(f"{node} has another master key", give_the_right_key))
+    operator.expect(lambda status: status.reports({"master-key"}), "unnoticed", f"{node} has another master key")
+    operator.admin("transfer-leader", "0", node)
+    backup = ("backup", "verify", "--wait", "--timeout", "30s")
+    if len(nodes) == 1:
+        if operator.admin(*backup).returncode == 0:
+            raise Violation("backup", "a node with another master key has made a backup")
+        return
+    operator.expect(lambda _: operator.admin(*backup).returncode == 0, "backup", "no other node makes the backup", 60)
+    if fault := restore_onto_a_server(operator, operator.status().field("full_backup", "restorable_ms")):
+        raise Violation("backup", fault)
+
+
 @action(3, when=has_backup)
 def back_up(operator: ClusterOperator) -> None:
     last_write_time = operator.model.last_write_time

@@ -11,7 +11,9 @@ use toml::{Table, Value};
 
 use crate::settings::Setting;
 use crate::toml_file::Mistake;
-use crate::{Aliases, Config, Environment, LoadedFile, RemoteBucket, StartFiles, file, keys, values};
+use crate::{
+    Aliases, Config, Environment, LoadedFile, RemoteBucket, StartFiles, file, keys, values,
+};
 
 /// Reason why a configuration is rejected. Each message is one line that names the file, variable or setting.
 #[derive(Debug, thiserror::Error)]
@@ -159,7 +161,8 @@ impl Config {
         let start_files = StartFiles::record(paths);
         let (from_file, named_of_file) = file.map(file::read).transpose()?.unwrap_or_default();
         let of_file = (from_file.as_slice(), named_of_file.as_slice());
-        let loaded_file = file.and_then(|path| LoadedFile::record(path, of_file, environment, aliases));
+        let loaded_file =
+            file.and_then(|path| LoadedFile::record(path, of_file, environment, aliases));
         let from_environment = environment.assignments()?;
         // `dev.container` selects the defaults, so it is needed before all other settings.
         let mut assignments = from_file.iter().chain(&from_environment);

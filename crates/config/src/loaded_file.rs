@@ -52,7 +52,9 @@ impl LoadedFile {
         aliases: &Aliases,
     ) -> Option<Self> {
         Some(Self {
-            path: std::path::absolute(path).ok().filter(|path| path.is_file())?,
+            path: std::path::absolute(path)
+                .ok()
+                .filter(|path| path.is_file())?,
             values: values_of(assignments, named, environment),
             environment: environment.clone(),
             aliases: aliases.clone(),
@@ -74,7 +76,11 @@ impl LoadedFile {
     ///
     /// # Errors
     /// When the process would not start with these settings. Files that they name are not tried.
-    pub fn changed_settings(&self, mode: Mode, role: Option<Role>) -> Result<Vec<String>, ConfigError> {
+    pub fn changed_settings(
+        &self,
+        mode: Mode,
+        role: Option<Role>,
+    ) -> Result<Vec<String>, ConfigError> {
         let config = Config::merge(Some(&self.path), &self.environment, &self.aliases, |_| mode)?;
         match role {
             Some(role) => config.check_role(role)?,
@@ -83,8 +89,9 @@ impl LoadedFile {
         let (assignments, named) = file::read(&self.path)?;
         let present = values_of(&assignments, &named, &self.environment);
         let names: BTreeSet<&String> = present.keys().chain(self.values.keys()).collect();
-        let is_changed =
-            |name: &&String| present.get(*name) != self.values.get(*name) && needs_restart(name, role);
+        let is_changed = |name: &&String| {
+            present.get(*name) != self.values.get(*name) && needs_restart(name, role)
+        };
         Ok(names.into_iter().filter(is_changed).cloned().collect())
     }
 }
@@ -97,14 +104,26 @@ impl fmt::Debug for LoadedFile {
     }
 }
 
-fn values_of(assignments: &[Assignment], named: &[NamedAssignment], environment: &Environment) -> FileValues {
-    let entry = |assignment: &Assignment| (assignment.setting.name.clone(), assignment.value.to_string());
+fn values_of(
+    assignments: &[Assignment],
+    named: &[NamedAssignment],
+    environment: &Environment,
+) -> FileValues {
+    let entry = |assignment: &Assignment| {
+        (
+            assignment.setting.name.clone(),
+            assignment.value.to_string(),
+        )
+    };
     let named = named.iter().filter_map(NamedAssignment::entry);
     let mut values: FileValues = assignments.iter().map(entry).chain(named).collect();
     for overriding in environment.assignments().unwrap_or_default() {
         values.remove(&overriding.setting.name);
     }
-    for (name, _) in environment.named_assignments().filter_map(|named| named.entry()) {
+    for (name, _) in environment
+        .named_assignments()
+        .filter_map(|named| named.entry())
+    {
         values.remove(&name);
     }
     values
@@ -130,7 +149,10 @@ mod tests {
         let environment = Environment::from_pairs(&[("CAIRN_S3_REGION", "eu-2")]);
         let config = Config::load(Some(&path), &environment).unwrap();
         std::fs::write(&path, text).unwrap();
-        config.loaded_file.unwrap().changed_settings(Mode::Serve, None)
+        config
+            .loaded_file
+            .unwrap()
+            .changed_settings(Mode::Serve, None)
     }
 
     #[test]
@@ -153,7 +175,11 @@ mod tests {
 
     #[test]
     fn file_that_would_not_start_is_an_error() {
-        for text in ["[backup", "[backup]\nretention = '1M'", "[dev]\nin_memory = true"] {
+        for text in [
+            "[backup",
+            "[backup]\nretention = '1M'",
+            "[dev]\nin_memory = true",
+        ] {
             assert!(changed_by(text).is_err(), "{text}");
         }
     }

@@ -96,7 +96,9 @@ impl Family {
 impl NamedAssignment {
     /// Returns the full name of the setting, and the value; `None` for an empty value, which counts as not set.
     pub(super) fn entry(&self) -> Option<(String, String)> {
-        let NamedSetting { section, name, key, .. } = &self.setting;
+        let NamedSetting {
+            section, name, key, ..
+        } = &self.setting;
         let value = plain(&self.typed);
         (!value.is_empty()).then(|| (format!("{section}.{name}.{key}"), value))
     }

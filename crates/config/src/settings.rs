@@ -266,7 +266,10 @@ mod tests {
 
     #[test]
     fn capital_m_is_refused_only_where_minutes_would_delete_early() {
-        for variable in ["CAIRN_BACKUP_RETENTION", "CAIRN_CLUSTER_ABORT_UPLOADS_AFTER"] {
+        for variable in [
+            "CAIRN_BACKUP_RETENTION",
+            "CAIRN_CLUSTER_ABORT_UPLOADS_AFTER",
+        ] {
             let error = load("", &[(variable, "1M")]).unwrap_err().to_string();
             for part in [variable, "minutes", "months", "\"1M\""] {
                 assert!(error.contains(part), "{error}");

@@ -20,8 +20,7 @@ use jiff::{Span, SpanRelativeTo};
 pub type Parsed<T> = Result<T, &'static str>;
 
 /// Error for a duration such as `1M`.
-pub const MINUTES_OR_MONTHS: &str =
-    "clear about its unit: M may mean minutes (write \"1m\" for one) or months (write \"30d\" for one)";
+pub const MINUTES_OR_MONTHS: &str = "clear about its unit: M may mean minutes (write \"1m\" for one) or months (write \"30d\" for one)";
 
 /// Units of sizes that are binary for some programs and decimal for others, each with its error.
 #[rustfmt::skip]

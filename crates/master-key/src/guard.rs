@@ -76,7 +76,12 @@ impl KeyGuard {
             let cluster_keys = ClusterKeyList::new(keys.meta.clone()).refresh().await?;
             let counts = secret_counts(&identities, &cluster_keys);
             let list = keys.processes().await;
-            Ok(judge(&keys.ring.ids(), keys.replaces_lost_key, &counts, &list))
+            Ok(judge(
+                &keys.ring.ids(),
+                keys.replaces_lost_key,
+                &counts,
+                &list,
+            ))
         })
     }
 
@@ -148,15 +153,17 @@ mod tests {
 
     /// Returns a list of processes with one key each, whose node ids begin with 1.
     fn list(processes: &[(Role, KeyId)]) -> ProcessList {
-        let listed = (1..).zip(processes).map(|(node, (role, key))| ListedProcess {
-            node: NodeId::new(node),
-            role: *role,
-            report: Some(ProcessReport {
-                master_keys: vec![key.to_u64()],
-                ..ProcessReport::default()
-            }),
-            is_caller: false,
-        });
+        let listed = (1..)
+            .zip(processes)
+            .map(|(node, (role, key))| ListedProcess {
+                node: NodeId::new(node),
+                role: *role,
+                report: Some(ProcessReport {
+                    master_keys: vec![key.to_u64()],
+                    ..ProcessReport::default()
+                }),
+                is_caller: false,
+            });
         ProcessList {
             processes: listed.collect(),
             ..ProcessList::default()
@@ -165,14 +172,24 @@ mod tests {
 
     #[test]
     fn only_metadata_nodes_with_a_key_of_the_store_succeed_one_without() {
-        let list = list(&[(Role::Meta, OTHER), (Role::Meta, RIGHT), (Role::Gateway, RIGHT)]);
+        let list = list(&[
+            (Role::Meta, OTHER),
+            (Role::Meta, RIGHT),
+            (Role::Gateway, RIGHT),
+        ]);
         let expected = WrongKeys {
             needed: RIGHT,
             successors: [NodeId::new(2)].into(),
         };
         for counts in [SecretCounts::from([(RIGHT, 1)]), SecretCounts::new()] {
-            assert_eq!(judge(&[OTHER], false, &counts, &list), Some(expected.clone()));
-            assert_eq!(judge(&[OTHER], true, &counts, &list), Some(expected.clone()));
+            assert_eq!(
+                judge(&[OTHER], false, &counts, &list),
+                Some(expected.clone())
+            );
+            assert_eq!(
+                judge(&[OTHER], true, &counts, &list),
+                Some(expected.clone())
+            );
             assert_eq!(judge(&[OTHER, RIGHT], false, &counts, &list), None);
         }
     }

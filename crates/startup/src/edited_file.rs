@@ -56,7 +56,9 @@ impl FileWatch {
         loop {
             let _run = job.due().await;
             let file = self.file.clone();
-            let present = threads::spawn_blocking(move || file.fingerprint()).await.ok();
+            let present = threads::spawn_blocking(move || file.fingerprint())
+                .await
+                .ok();
             if std::mem::replace(&mut seen, present) != present {
                 job.wait_next(Interval::Pause(SETTLE_INTERVAL));
             } else if judged != present {
@@ -72,15 +74,20 @@ impl FileWatch {
         let file = self.file.clone();
         let mode = self.mode;
         let role = self.role;
-        let Ok(changed) = threads::spawn_blocking(move || file.changed_settings(mode, role)).await else {
+        let Ok(changed) = threads::spawn_blocking(move || file.changed_settings(mode, role)).await
+        else {
             return false;
         };
         let obstacle = changed.as_ref().err().map(|error| {
-            format!("{}; correct the file before the next restart", error_chain(error))
+            format!(
+                "{}; correct the file before the next restart",
+                error_chain(error)
+            )
         });
         self.checks.set_obstacle("configuration file", obstacle);
         let names = changed.as_deref().unwrap_or_default();
-        self.checks.set_unloaded_edit(describe(self.file.path(), names));
+        self.checks
+            .set_unloaded_edit(describe(self.file.path(), names));
         changed.is_ok()
     }
 }
@@ -96,6 +103,9 @@ fn describe(path: &Path, settings: &[String]) -> Option<String> {
 /// Whether a file shares its file system with a directory whose disk may sleep. Blocks.
 fn is_on_sleeping_disk(path: &Path, config: &Config) -> bool {
     let device = |path: &Path| path.metadata().map(|found| found.dev()).ok();
-    let mut directories = config.data_directories().iter().chain(&config.serve.meta_directories);
+    let mut directories = config
+        .data_directories()
+        .iter()
+        .chain(&config.serve.meta_directories);
     config.disk_sleep().is_some() && directories.any(|directory| device(directory) == device(path))
 }

@@ -252,7 +252,10 @@ impl Monitor {
         for finding in findings {
             let key = (finding.kind.clone(), finding.subject.clone());
             let known = earlier.get(&key).copied();
-            if known.is_none() && finding.is_among(&LOGGED_KINDS) && !own_findings::is_passed_on(finding, &self.inspector.own_subject()) {
+            if known.is_none()
+                && finding.is_among(&LOGGED_KINDS)
+                && !own_findings::is_passed_on(finding, &self.inspector.own_subject())
+            {
                 tracing::warn!(
                     reason = finding.message,
                     "a key of this process does not match the store"

@@ -19,7 +19,11 @@ fn node_that_has_missed_a_rotation_leaves_the_backups_to_another() {
     let place = Scratch::new("stale-key");
     let cluster = start_with_backup("stale-key", "--meta=3", place.path());
     let leader = root_leader(&cluster);
-    let stale = if leader == "meta-1" { "meta-2" } else { "meta-1" };
+    let stale = if leader == "meta-1" {
+        "meta-2"
+    } else {
+        "meta-1"
+    };
     let common = cluster.directory().join("master.key");
     let old_key = fs::read_to_string(&common).unwrap();
     stop_and_give_key(&cluster, stale, &old_key);
@@ -33,7 +37,11 @@ fn node_that_has_missed_a_rotation_leaves_the_backups_to_another() {
     let named = format!("metadata node {stale} cannot decrypt");
     for name in ["meta-1", "meta-2", "meta-3", "gateway-1"] {
         let names_the_node = || status_at(&cluster, name).contains(&named);
-        assert!(wait::until(TIMEOUT, names_the_node), "{}", status_at(&cluster, name));
+        assert!(
+            wait::until(TIMEOUT, names_the_node),
+            "{}",
+            status_at(&cluster, name)
+        );
     }
     let has_led_and_resigned = || {
         if cluster.log_of(stale).contains("handed over group 0") {
@@ -43,14 +51,22 @@ fn node_that_has_missed_a_rotation_leaves_the_backups_to_another() {
         false
     };
     assert!(wait::until(TIMEOUT, has_led_and_resigned));
-    let verifies = || cluster.admin(&["backup", "verify", "--wait"]).status.success();
+    let verifies = || {
+        cluster
+            .admin(&["backup", "verify", "--wait"])
+            .status
+            .success()
+    };
     assert!(wait::until(TIMEOUT, verifies));
 
     let status = json(&cluster, &["status"], 2);
     let mut keys = status["master_keys"].as_array().unwrap().iter();
     let in_use = keys.find(|key| key["secrets"] != 0).unwrap();
     assert_ne!(status["full_backup"]["node"], stale);
-    assert_eq!(status["full_backup"]["master_keys"], serde_json::json!([in_use["id"]]));
+    assert_eq!(
+        status["full_backup"]["master_keys"],
+        serde_json::json!([in_use["id"]])
+    );
     cluster.finish(&[]);
 }
 
@@ -65,11 +81,16 @@ fn only_node_changes_no_backup_while_its_key_is_unrelated() {
     cluster.wait_for_status("the node is named", |status| {
         status.reports("metadata node meta-1 cannot decrypt") && status.reports("cannot begin")
     });
-    assert_refused(&cluster.admin(&["backup", "now"]), "does not have master key");
+    assert_refused(
+        &cluster.admin(&["backup", "now"]),
+        "does not have master key",
+    );
     let has_spared_the_disks = || {
         let log = cluster.log_of("meta-1");
         let mut lines = log.lines();
-        lines.any(|line| line.contains("metadata has to wait") && line.contains("does not have master key"))
+        lines.any(|line| {
+            line.contains("metadata has to wait") && line.contains("does not have master key")
+        })
     };
     assert!(wait::until(TIMEOUT, has_spared_the_disks));
     assert_eq!(points(place.path()), before);
@@ -121,7 +142,8 @@ fn status_at(cluster: &Cluster, name: &str) -> String {
 /// Returns the files of all points in a place.
 fn points(place: &Path) -> Vec<PathBuf> {
     let histories = fs::read_dir(place).unwrap();
-    let folders = histories.filter_map(|history| fs::read_dir(history.unwrap().path().join("points")).ok());
+    let folders =
+        histories.filter_map(|history| fs::read_dir(history.unwrap().path().join("points")).ok());
     let mut files: Vec<PathBuf> = folders.flatten().map(|file| file.unwrap().path()).collect();
     files.sort();
     assert!(!files.is_empty());

@@ -255,7 +255,10 @@ fn only_what_the_file_mentions_is_changed_or_deleted() {
     let (_scratch, options) = one_disk();
     let store = Store::start(&provisioned(options, YAML));
     let done = store.provision("buckets: [{name: photos, tags: none, policy: none}]");
-    assert_eq!(done, "updated bucket photos\n  tags: none\n  policy: none\n");
+    assert_eq!(
+        done,
+        "updated bucket photos\n  tags: none\n  policy: none\n"
+    );
     let statuses = ["tagging", "policy", "cors"].map(|name| store.setting("photos", name).0);
     assert_eq!(statuses, [404, 404, 200]);
 
@@ -276,23 +279,41 @@ fn dry_run_shows_each_change_with_the_objects_that_are_due_and_makes_none() {
     let file = "buckets: [{name: photos, versioning: true}]";
     let store = Store::start(&provisioned(options.clone(), file));
     for key in ["old/a", "old/a", "old/a", "old/b", "other"] {
-        assert_eq!(store.send(Request::key("PUT", "photos", key).body("a")).0, 200);
+        assert_eq!(
+            store.send(Request::key("PUT", "photos", key).body("a")).0,
+            200
+        );
     }
     let before = store.buckets();
-    let rules = "[{prefix: old/, days: 1, noncurrent_days: 1, keep_versions: 1}, {prefix: /tmp/, days: 1}]";
+    let rules =
+        "[{prefix: old/, days: 1, noncurrent_days: 1, keep_versions: 1}, {prefix: /tmp/, days: 1}]";
     let text = format!("buckets: [{{name: photos, expiry: {rules}}}, new]");
     let path = write(&options, "next.yaml", text);
     let dry_run = || store.server.admin(&["provision", "--dry-run", &path]);
 
-    let counts = || dry_run().stdout.contains("; 2 objects and 1 old version due now");
+    let counts = || {
+        dry_run()
+            .stdout
+            .contains("; 2 objects and 1 old version due now")
+    };
     assert!(wait::until(STEP_TIMEOUT, counts), "{}", dry_run().stdout);
     let output = dry_run();
     let unmatched = "  expiry under \"/tmp/\": objects after 1 day; 0 objects due now\n";
-    assert_contains(&output.stdout, &["would update bucket photos", "would create bucket new", unmatched]);
+    assert_contains(
+        &output.stdout,
+        &[
+            "would update bucket photos",
+            "would create bucket new",
+            unmatched,
+        ],
+    );
     assert_contains(&output.stderr, &["line 1", "you may mean \"tmp/\""]);
     assert_eq!(store.buckets(), before);
 
-    assert_contains(&store.admin(&["provision", &path]), &["updated bucket photos", unmatched]);
+    assert_contains(
+        &store.admin(&["provision", &path]),
+        &["updated bucket photos", unmatched],
+    );
     assert_contains(&store.provision("# Nothing yet.\n"), &["has no entries"]);
 }
 

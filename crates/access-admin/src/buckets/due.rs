@@ -80,7 +80,9 @@ impl BucketAdmin {
                 limit: PAGE_LEN,
             };
             for _ in 0..PAGES_MAX {
-                let Ok(Ok(page)) = timeout_at(deadline, objects.list_versions(bucket, &query)).await else {
+                let Ok(Ok(page)) =
+                    timeout_at(deadline, objects.list_versions(bucket, &query)).await
+                else {
                     break;
                 };
                 for version in &page.value.versions {
@@ -111,7 +113,8 @@ impl<'a> Counter<'a> {
 
     fn add(&mut self, version: &ListedVersion) {
         let is_due = |since, days: Option<u32>| {
-            version.object.is_some() && days.is_some_and(|days| self.day.after(since, days) <= self.now)
+            version.object.is_some()
+                && days.is_some_and(|days| self.day.after(since, days) <= self.now)
         };
         if version.is_latest {
             self.count.objects += u64::from(is_due(version.last_modified, self.rule.days));
@@ -139,7 +142,11 @@ impl fmt::Display for DueCount {
         }
         f.write_str(" due now")?;
         if !self.is_complete {
-            write!(f, " (the count stopped after {})", counted(self.examined, "version"))?;
+            write!(
+                f,
+                " (the count stopped after {})",
+                counted(self.examined, "version")
+            )?;
         }
         Ok(())
     }

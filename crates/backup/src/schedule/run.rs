@@ -165,7 +165,9 @@ impl Schedule {
     /// Deletes the points that `newest` has outdated. If this is interrupted, the next backup begins with it.
     async fn expire(&self, archive: &Archive, newest: &Point) -> Result<()> {
         if Box::pin(self.has_foreign_point(archive)).await? {
-            tracing::info!("kept the old backups, because one needs a master key that may be in use elsewhere");
+            tracing::info!(
+                "kept the old backups, because one needs a master key that may be in use elsewhere"
+            );
             return Ok(());
         }
         self.agenda.change(|now| now.is_deleting = true).await?;

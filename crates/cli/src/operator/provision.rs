@@ -5,7 +5,9 @@ use std::path::Path;
 use anyhow::{Context, Result, bail};
 use cairn_admin_api::peer::CommandError;
 use cairn_admin_api::printable;
-use cairn_provisioning::api::{APPLY_PATH, APPLY_USER_PATH, BARRIER_PATH, CHECK_PATH, PREVIEW_PATH};
+use cairn_provisioning::api::{
+    APPLY_PATH, APPLY_USER_PATH, BARRIER_PATH, CHECK_PATH, PREVIEW_PATH,
+};
 use cairn_provisioning::declaration::Declaration;
 use cairn_provisioning::{Effect, EntryPreview, Plan, Provisioned};
 use cairn_s3::dialect::Dialect;
@@ -32,23 +34,36 @@ pub(super) fn run(cli: &Cli, file: &Path, is_dry_run: bool) -> Result<()> {
         report_line(&format!("cairn: warning: {warning}"));
     }
     if plan.declarations.is_empty() {
-        let text = || format!("{} has no entries, so there is nothing to change", file.display());
+        let text = || {
+            format!(
+                "{} has no entries, so there is nothing to change",
+                file.display()
+            )
+        };
         return cli.print(&plan.declarations, text);
     }
     let previews = block_on(check_and_preview(cli, &plan))??;
     if is_dry_run {
-        let previews =
-            previews.context("the server runs an earlier release, which has no dry run: upgrade it first")?;
+        let previews = previews.context(
+            "the server runs an earlier release, which has no dry run: upgrade it first",
+        )?;
         return cli.print(&previews, || {
             let lines: String = previews.iter().map(preview_text).collect();
             lines + "nothing was changed: run the command without --dry-run to apply the file"
         });
     }
     let mut applied = Vec::new();
-    let ended = block_on(apply(cli, &plan, previews.unwrap_or_default(), &mut applied))?;
+    let ended = block_on(apply(
+        cli,
+        &plan,
+        previews.unwrap_or_default(),
+        &mut applied,
+    ))?;
     let text = || -> String {
         let entries = applied.iter();
-        entries.map(|entry| with_changes(entry.result.done(), &entry.changes)).collect()
+        entries
+            .map(|entry| with_changes(entry.result.done(), &entry.changes))
+            .collect()
     };
     if ended.is_err() && !applied.is_empty() {
         report_line(text().trim_end());
@@ -64,7 +79,12 @@ async fn check_and_preview(cli: &Cli, plan: &Plan) -> Result<Option<Vec<EntryPre
         Some(None) => unless_unknown_path(cli.api.change(PREVIEW_PATH, entries).await),
         Some(Some(rejection)) => bail!(plan.describe(&rejection)),
         // A server of an earlier release does not have the check, but it can provision users.
-        None if entries.iter().all(|entry| matches!(entry, Declaration::User(_))) => Ok(None),
+        None if entries
+            .iter()
+            .all(|entry| matches!(entry, Declaration::User(_))) =>
+        {
+            Ok(None)
+        }
         None => bail!(
             "the server runs an earlier release, which can only create and update users: upgrade it first"
         ),
@@ -100,7 +120,8 @@ async fn apply(
             Declaration::User(spec) => cli.api.change(APPLY_USER_PATH, spec).await,
             _ => cli.api.change(APPLY_PATH, entry).await,
         };
-        let result: Provisioned = done.with_context(|| format!("cannot provision {}", entry.subject()))?;
+        let result: Provisioned =
+            done.with_context(|| format!("cannot provision {}", entry.subject()))?;
         let preview = previews.next().filter(|_| result.is_changed());
         let changes = preview.map(|preview| preview.changes).unwrap_or_default();
         applied.push(AppliedEntry { result, changes });

@@ -96,6 +96,10 @@ pub(super) async fn save(context: &Context) -> Result<Response, PageError> {
         (Level::Read, Some(Level::Write)) => text::give::narrowed(name, path),
         (Level::Read, _) => text::give::saved_read(name, path),
     };
+    let notice = match cairn_config::prefix::warning(&location.folder) {
+        Some(warning) => format!("{notice} {}", text::settings::doubtful_prefix(warning)),
+        None => notice,
+    };
     let result = POLICY
         .link(&bucket)
         .with("given", &granted.grant.who.arn)

@@ -169,7 +169,9 @@ impl Field {
         Ok(match self.input {
             Input::Text | Input::Prefix if !typed.is_empty() => typed.into(),
             _ if typed.trim().is_empty() => Value::Null,
-            Input::Text | Input::Prefix | Input::Receiver | Input::OneOf(_) | Input::Menu(_) => typed.trim().into(),
+            Input::Text | Input::Prefix | Input::Receiver | Input::OneOf(_) | Input::Menu(_) => {
+                typed.trim().into()
+            }
             Input::Number => number(
                 typed.trim().parse().ok(),
                 text::settings::not_a_number(self.label),

@@ -18,9 +18,9 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::user::desired_account;
+use crate::conflict::ProvisionError;
 use crate::declaration::Declaration;
 use crate::declaration::bucket::validate::bucket_name;
-use crate::conflict::ProvisionError;
 
 /// Time that all rules of expiry together may take to count their objects.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -81,13 +81,19 @@ pub(crate) fn preview<'a>(
                     deletion(admin.buckets.find(&name).await?.is_some())
                 }
                 Declaration::AbsentUser(id) => deletion(Subject::User.find(&directory, id).is_ok()),
-                Declaration::AbsentAccount(id) => deletion(Subject::Account.find(&directory, id).is_ok()),
+                Declaration::AbsentAccount(id) => {
+                    deletion(Subject::Account.find(&directory, id).is_ok())
+                }
                 Declaration::AbsentKey(key, _) => deletion(directory.key(key).is_some()),
                 Declaration::User(spec) => owners.user(Subject::User, spec)?,
                 Declaration::Account(spec) => owners.user(Subject::Account, spec)?,
                 Declaration::Key(new) => owners.key(new).await?,
-                Declaration::Bucket(spec) => bucket::outlook(&admin.buckets, spec, deadline).await?,
-                Declaration::AbsentGrant(spec) => deletion(owners.grant(spec).await?.0 != Effect::Create),
+                Declaration::Bucket(spec) => {
+                    bucket::outlook(&admin.buckets, spec, deadline).await?
+                }
+                Declaration::AbsentGrant(spec) => {
+                    deletion(owners.grant(spec).await?.0 != Effect::Create)
+                }
                 Declaration::Grant(spec) => owners.grant(spec).await?,
             };
             previews.push(EntryPreview {
@@ -113,21 +119,31 @@ impl Owners<'_> {
                 changes.push(format!("name: {:?}", desired.display_name));
             }
             if stored.email != desired.email {
-                changes.push(format!("email: {}", spec.email.as_deref().unwrap_or("none")));
+                changes.push(format!(
+                    "email: {}",
+                    spec.email.as_deref().unwrap_or("none")
+                ));
             }
             if stored.tenant != desired.tenant {
                 changes.push(format!("tenant: {:?}", desired.tenant));
             }
             let pair = users.key_pair(spec.access_key.as_deref(), spec.secret_key.as_deref())?;
             // The key may still belong to a user whom an earlier entry deletes.
-            if !matches!(users.has_key_pair(self.directory, &desired.id, &pair), Ok(true)) {
-                let is_held = entry.is_some_and(|entry| entry.keys.iter().any(|key| key.id == pair.id));
+            if !matches!(
+                users.has_key_pair(self.directory, &desired.id, &pair),
+                Ok(true)
+            ) {
+                let is_held =
+                    entry.is_some_and(|entry| entry.keys.iter().any(|key| key.id == pair.id));
                 let change = if is_held { "another secret" } else { "new" };
                 changes.push(format!("access key {}: {change}", pair.id));
             }
         }
         let present = self.quotas.get(&desired.id).copied().unwrap_or_default();
-        let quota = spec.quota.map(Quota::from).filter(|quota| *quota != present);
+        let quota = spec
+            .quota
+            .map(Quota::from)
+            .filter(|quota| *quota != present);
         changes.extend(quota.map(describe_quota));
         Ok(outlook(stored.is_some(), changes))
     }
@@ -153,7 +169,9 @@ impl Owners<'_> {
     async fn grant(&self, spec: &GrantSpec) -> Result<Outlook, ChangeError> {
         let location = spec.location()?;
         let grants = &self.admin.grants;
-        let present = grants.level_of(self.directory, &spec.user, &location).await?;
+        let present = grants
+            .level_of(self.directory, &spec.user, &location)
+            .await?;
         let change = (present != Some(spec.level)).then(|| format!("access: {}", spec.level));
         Ok(outlook(present.is_some(), Vec::from_iter(change)))
     }
@@ -169,14 +187,19 @@ fn outlook(exists: bool, changes: Vec<String>) -> Outlook {
 }
 
 const fn deletion(exists: bool) -> Outlook {
-    (if exists { Effect::Delete } else { Effect::None }, Vec::new())
+    (
+        if exists { Effect::Delete } else { Effect::None },
+        Vec::new(),
+    )
 }
 
 fn describe_quota(quota: Quota) -> String {
     let limits = [
         quota.bytes.map(|bytes| Size(bytes).to_string()),
         quota.objects.map(|objects| counted(objects, "object")),
-        quota.requests_per_second.map(|rate| format!("{rate} requests per second")),
+        quota
+            .requests_per_second
+            .map(|rate| format!("{rate} requests per second")),
     ];
     let limits: Vec<String> = limits.into_iter().flatten().collect();
     if limits.is_empty() {

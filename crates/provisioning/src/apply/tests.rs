@@ -30,7 +30,10 @@ async fn changed_by(cluster: &TestCluster, text: &str) -> Vec<String> {
             subjects.push(entry.subject());
         }
     }
-    assert!(announced.iter().map(|entry| &entry.subject).eq(&subjects), "{announced:?}");
+    assert!(
+        announced.iter().map(|entry| &entry.subject).eq(&subjects),
+        "{announced:?}"
+    );
     subjects
 }
 
@@ -38,12 +41,19 @@ async fn changed_by(cluster: &TestCluster, text: &str) -> Vec<String> {
 async fn preview_names_each_setting_and_no_secret() {
     let cluster = TestCluster::start().await;
     changed_by(&cluster, ALL_KINDS).await;
-    let text = ALL_KINDS.replace("-secret", "-other").replace("days: 7", "days: 1");
-    let entries = cluster.plan(&text.replace("team: a", "team: b")).declarations;
+    let text = ALL_KINDS
+        .replace("-secret", "-other")
+        .replace("days: 7", "days: 1");
+    let entries = cluster
+        .plan(&text.replace("team: a", "team: b"))
+        .declarations;
 
     let previews = preview(&cluster.admin, &entries).await.unwrap();
 
-    let mut lines: Vec<String> = previews.into_iter().flat_map(|entry| entry.changes).collect();
+    let mut lines: Vec<String> = previews
+        .into_iter()
+        .flat_map(|entry| entry.changes)
+        .collect();
     lines.sort();
     assert_eq!(
         lines,

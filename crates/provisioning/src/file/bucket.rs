@@ -225,7 +225,10 @@ fn cors_rule(node: &Node) -> Result<CorsRule, Mistake> {
 
 fn expiry(field: Field<'_>, warnings: &mut Vec<Mistake>) -> Result<Vec<ExpiryRule>, Mistake> {
     match &field.node.value {
-        Value::List(rules) => rules.iter().map(|rule| expiry_rule(rule, warnings)).collect(),
+        Value::List(rules) => rules
+            .iter()
+            .map(|rule| expiry_rule(rule, warnings))
+            .collect(),
         Value::Table(_) => Ok(vec![expiry_rule(field.node, warnings)?]),
         Value::Text(typed) if is_none(typed) => Ok(Vec::new()),
         Value::Text(_) | Value::Null => Err(field.mistake(

@@ -12,7 +12,10 @@ pub(super) const SCHEMA: Schema = Schema {
     aliases: &[],
 };
 
-pub(super) fn read(fields: &Fields<'_>, warnings: &mut Vec<Mistake>) -> Result<Declaration, Mistake> {
+pub(super) fn read(
+    fields: &Fields<'_>,
+    warnings: &mut Vec<Mistake>,
+) -> Result<Declaration, Mistake> {
     let parse_level = |text: &str| Level::parse(&text.to_ascii_lowercase()).ok_or("read or write");
     let level = fields.optional("access", |field| field.parse(parse_level))?;
     let mut spec = GrantSpec {

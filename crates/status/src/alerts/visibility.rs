@@ -99,7 +99,11 @@ fn is_source_missing(status: &ClusterStatus, kind: FindingKind) -> bool {
             status.survives.is_none() || !status.problems.is_empty()
         }
         Kind::ReplicasDiffer => lacks_node,
-        Kind::BackupStale | Kind::BackupFailing | Kind::BackupLock | Kind::BackupRetention | Kind::BackupMissing => {
+        Kind::BackupStale
+        | Kind::BackupFailing
+        | Kind::BackupLock
+        | Kind::BackupRetention
+        | Kind::BackupMissing => {
             let backup = status.full_backup.as_ref();
             backup.is_some_and(|backup| backup.compared_ms.is_none())
                 || status.has_finding(&[Kind::PlaceMissing, Kind::Quiet])

@@ -31,7 +31,10 @@ fn edited_file_is_reported_until_it_is_undone_or_loaded() {
     let wait_for = |kind: &str, part: &str| {
         let status = wait_for_status(&server, |status| message(status, kind).is_some());
         let found = message(&status, kind).unwrap();
-        assert!(found.contains("cairn.toml") && found.contains(part), "{found}");
+        assert!(
+            found.contains("cairn.toml") && found.contains(part),
+            "{found}"
+        );
     };
     let is_loaded = |status: &Value| {
         let kinds = ["config-not-loaded", "restart-blocked"];
@@ -56,13 +59,19 @@ fn retention_of_one_month_or_minute_is_refused_and_a_short_one_is_shown_with_a_w
     let place = scratch.path().join("backup");
     fs::create_dir(&place).unwrap();
     let options = options.env("CAIRN_BACKUP_DESTINATION", place.to_str().unwrap());
-    let exit = run_until_exit(&options.clone().env("CAIRN_BACKUP_RETENTION", "1M"), TIMEOUT).unwrap();
+    let exit = run_until_exit(
+        &options.clone().env("CAIRN_BACKUP_RETENTION", "1M"),
+        TIMEOUT,
+    )
+    .unwrap();
     for part in ["backup.retention", "\"1M\"", "minutes", "months"] {
         assert!(exit.stderr.contains(part), "{}", exit.stderr);
     }
 
     let server = Server::start(&options.env("CAIRN_BACKUP_RETENTION", "1m"));
-    wait_for_status(&server, |status| message(status, "backup-retention").is_some());
+    wait_for_status(&server, |status| {
+        message(status, "backup-retention").is_some()
+    });
     assert_eq!(run(&server, "backup now --wait", 0)["retention_ms"], 60_000);
     let text = server.admin(&["backup"]).stdout;
     assert!(text.contains("retention   60 s"), "{text}");

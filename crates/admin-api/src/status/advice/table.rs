@@ -21,8 +21,7 @@ const SERVING: bool = false;
 
 const READS_FAIL: &str = "Downloads of the affected objects fail. Do not wipe any disk.";
 const UPLOADS_FAIL: &str = "Uploads above 16 KiB fail. Downloads and deletions are not affected.";
-pub(super) const NODE_MAKES_NO_BACKUP: &str =
-    "A node whose keys open no secret makes no backups. They go on only while another metadata node has the key.";
+pub(super) const NODE_MAKES_NO_BACKUP: &str = "A node whose keys open no secret makes no backups. They go on only while another metadata node has the key.";
 const KEYS_FAIL: &str = "Requests fail if their access key or object depends on that master key.";
 const VAULT_FAILS: &str =
     "Without a valid token, objects with keys in Vault can be neither read nor written.";

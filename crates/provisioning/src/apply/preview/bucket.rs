@@ -45,7 +45,12 @@ async fn expiry_lines(
     deadline: Instant,
 ) -> Vec<String> {
     let mut lines = Vec::new();
-    if current.is_some_and(|current| current.settings.documents.contains_key(&DocumentKind::Lifecycle)) {
+    if current.is_some_and(|current| {
+        current
+            .settings
+            .documents
+            .contains_key(&DocumentKind::Lifecycle)
+    }) {
         lines.push("expiry: all earlier lifecycle rules are removed".to_owned());
     }
     for rule in rules {
@@ -68,7 +73,9 @@ async fn expiry_lines(
 }
 
 fn describe_rule(rule: &ExpiryRule) -> String {
-    let after = |what: &str, days: Option<u32>| Some(format!("{what} after {}", counted(days?.into(), "day")));
+    let after = |what: &str, days: Option<u32>| {
+        Some(format!("{what} after {}", counted(days?.into(), "day")))
+    };
     let old_versions = rule.keep_versions.map_or_else(
         || "old versions".to_owned(),
         |count| format!("old versions beyond the newest {count}"),
@@ -97,18 +104,32 @@ fn describe(change: &SettingChange, spec: &BucketSpec) -> String {
             Some(PolicySpec::Canned(policy)) => format!("policy: {policy:?}").to_lowercase(),
             _ => "policy: the document in the file".to_owned(),
         },
-        SettingChange::Document { kind: DocumentKind::Cors, .. } => {
+        SettingChange::Document {
+            kind: DocumentKind::Cors,
+            ..
+        } => {
             let count = spec.cors.iter().flatten().count();
             format!("cors: {}", counted(count as u64, "rule"))
         }
-        SettingChange::Document { kind: DocumentKind::Tagging, document: None } => "tags: none".to_owned(),
-        SettingChange::Document { kind: DocumentKind::Tagging, .. } => {
+        SettingChange::Document {
+            kind: DocumentKind::Tagging,
+            document: None,
+        } => "tags: none".to_owned(),
+        SettingChange::Document {
+            kind: DocumentKind::Tagging,
+            ..
+        } => {
             let tags = spec.tags.iter().flatten();
             let tags: Vec<String> = tags.map(|(key, value)| format!("{key}={value}")).collect();
             format!("tags: {}", tags.join(", "))
         }
-        SettingChange::Document { kind: DocumentKind::Website, .. } => match &spec.website {
-            Some(WebsiteSpec::Pages { index, .. }) => format!("website: pages with the index {index}"),
+        SettingChange::Document {
+            kind: DocumentKind::Website,
+            ..
+        } => match &spec.website {
+            Some(WebsiteSpec::Pages { index, .. }) => {
+                format!("website: pages with the index {index}")
+            }
             Some(WebsiteSpec::Redirect(host)) => format!("website: a redirect to {host}"),
             Some(WebsiteSpec::Off) | None => "website: none".to_owned(),
         },

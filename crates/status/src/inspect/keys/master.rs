@@ -3,13 +3,16 @@
 use std::sync::Arc;
 
 use cairn_admin_api::peer::Signer;
-use cairn_admin_api::status::{Finding, FindingKind, MasterKeyStatus, NodeRole, STATUS_TIMEOUT, Subject};
+use cairn_admin_api::status::{
+    Finding, FindingKind, MasterKeyStatus, NodeRole, STATUS_TIMEOUT, Subject,
+};
 use cairn_cluster_client::reports::ProcessList;
 use cairn_cluster_client::{Identities, IdentityCache};
 use cairn_crypto::{KeyId, KeyRing};
 use cairn_keys::TokenTrouble;
 use cairn_master_key::{
-    ClusterKeyList, KeyHolders, StoreKeys, UnreadableKeys, UnusedKeys, master_keys_of, secret_counts,
+    ClusterKeyList, KeyHolders, StoreKeys, UnreadableKeys, UnusedKeys, master_keys_of,
+    secret_counts,
 };
 use cairn_runtime::Mutex;
 use cairn_types::encryption::ClusterKey;
@@ -70,8 +73,14 @@ impl KeyChecks {
         let mut findings = Vec::new();
         if self.master_key.is_some() || self.serves_s3 {
             let is_in_cluster = list.is_some();
-            findings.extend(self.check_readable(is_in_cluster, &identities, &cluster_keys, &unheld));
-            if let Some(list) = list.filter(|_| counts.is_empty() && is_current && !self.serves_s3) {
+            findings.extend(self.check_readable(
+                is_in_cluster,
+                &identities,
+                &cluster_keys,
+                &unheld,
+            ));
+            if let Some(list) = list.filter(|_| counts.is_empty() && is_current && !self.serves_s3)
+            {
                 findings.extend(self.check_shared(&StoreKeys::of(&counts, list)));
             }
             findings.extend(
@@ -105,9 +114,13 @@ impl KeyChecks {
     fn check_shared(&self, of_gateways: &StoreKeys) -> Option<Finding> {
         let needed = of_gateways.lacking_in(&self.own_ids())?;
         let name = &self.process;
-        let cause = format!("metadata node {name} does not have master key {needed} of the gateways");
+        let cause =
+            format!("metadata node {name} does not have master key {needed} of the gateways");
         let finding = FindingKind::MasterKey.about(name, cause);
-        Some(finding.cure("give all processes the same master key, and restart those that you change"))
+        Some(
+            finding
+                .cure("give all processes the same master key, and restart those that you change"),
+        )
     }
 
     fn check_readable(

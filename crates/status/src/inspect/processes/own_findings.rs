@@ -73,7 +73,9 @@ pub(crate) fn add(status: &mut ClusterStatus, role: Role, name: &str, list: Opti
             checked.push(subject);
         }
     }
-    let passed_on = findings.iter().filter(|finding| is_passed_on(finding, &own));
+    let passed_on = findings
+        .iter()
+        .filter(|finding| is_passed_on(finding, &own));
     status.findings.extend(passed_on.cloned());
     if let Some(alerts) = &mut status.alerts {
         alerts.own_findings.append(&mut findings);

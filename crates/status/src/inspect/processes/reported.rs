@@ -84,7 +84,10 @@ impl CheckedProcess<'_> {
         let edit = &self.report.unloaded_edit;
         (!edit.is_empty()).then(|| {
             let title = self.title();
-            let cause = format!("{title} has not loaded the changes in {}", printable::line(edit));
+            let cause = format!(
+                "{title} has not loaded the changes in {}",
+                printable::line(edit)
+            );
             let finding = FindingKind::ConfigNotLoaded.about(self.subject(), cause);
             finding.cure("restart it, or undo the changes")
         })
