@@ -6,6 +6,7 @@ Importing this module adds its actions and claims to those of `cluster`.
 import contextlib
 import subprocess
 from collections.abc import Callable, Iterator
+from pathlib import Path
 
 from bringing_back import bring_back_files
 from claims import BACKUP_FINDINGS, UNUSED, find_miscount, read_backup, read_coverage
@@ -66,14 +67,15 @@ def give_a_node_another_key(operator: ClusterOperator) -> None:
     node = operator.random.choice(nodes)
     key_file = operator.new_place("other-key")
     operator.shell.run(f"(umask 077; echo {operator.random.randbytes(32).hex()} > {key_file})")
-    operator.variables[node] = {"CAIRN_CLUSTER_MASTER_KEY_FILE": str(key_file)}
-    restart_each(operator, [node])
 
-    def give_the_right_key() -> None:
-        del operator.variables[node]
-        restart_each(operator, [name for name in operator.running("meta") if name == node])
+    def use(path: Path) -> None:
+        config = operator.cluster.process(node)["config"]
+        operator.shell.run(f"""sed -i 's|^master_key_file = .*|master_key_file = "{path}"|' {config}""")
+        if node in operator.running():
+            restart_each(operator, [node])
 
-    operator.mistakes.append(Mistake(f"{node} has another master key", give_the_right_key))
+    use(key_file)
+    operator.mistakes.append(Mistake(f"{node} has another master key", lambda: use(operator.cluster.master_key)))
     operator.expect(lambda status: status.reports({"master-key"}), "unnoticed", f"{node} has another master key")
     operator.admin("transfer-leader", "0", node)
     backup = ("backup", "verify", "--wait", "--timeout", "30s")
