@@ -86,10 +86,11 @@ fn only_node_changes_no_backup_while_its_key_is_unrelated() {
         "does not have master key",
     );
     let has_spared_the_disks = || {
-        let log = cluster.log_of("meta-1");
-        let mut lines = log.lines();
-        lines.any(|line| {
-            line.contains("metadata has to wait") && line.contains("does not have master key")
+        let activity = json(&cluster, &["activity"], 0);
+        let mut jobs = activity["jobs"].as_array().unwrap().iter();
+        jobs.any(|job| {
+            let error = job["last_error"].to_string();
+            job["name"] == "back up metadata changes" && error.contains("does not have master key")
         })
     };
     assert!(wait::until(TIMEOUT, has_spared_the_disks));

@@ -44,12 +44,12 @@ impl ClusterStatus {
             row.map_or("", |row| row.consequence)
         };
         let cure = finding.cure.as_ref();
-        let cause = cure.map_or(&finding.message, |cure| &cure.cause);
+        let cause = finding.cause().to_owned();
         Advice {
             title: title.map_or_else(|| finding.kind.to_string(), str::to_owned),
             about: self.name_of(finding),
             rank: rank.into(),
-            cause: sentence(&(cause.clone() + &self.device_clause(finding).unwrap_or_default())),
+            cause: sentence(&(cause + &self.device_clause(finding).unwrap_or_default())),
             consequence: consequence.to_owned(),
             cure: sentence(cure.map_or(table::USUAL_CURE, |cure| &cure.action)),
             command: cure.and_then(|cure| cure.command.clone()),

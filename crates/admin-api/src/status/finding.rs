@@ -37,6 +37,11 @@ pub(super) struct Cure {
 }
 
 impl Finding {
+    /// Returns the part of the message that describes what is wrong.
+    pub fn cause(&self) -> &str {
+        self.cure.as_ref().map_or(&self.message, |cure| &cure.cause)
+    }
+
     /// Appends the action to take to a message that describes what is wrong.
     #[must_use]
     pub fn cure(mut self, action: impl Into<String>) -> Self {

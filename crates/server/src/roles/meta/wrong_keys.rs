@@ -17,7 +17,6 @@ const TERM_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause between two checks within one term. Right keys become wrong only if a store gets its first secret.
 const RECHECK_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Starts the task in `tasks`.
 pub(super) fn start(meta: &Arc<Meta>, guard: &KeyGuard, tasks: &Tasks) {
     let watching = keep_checking(Arc::downgrade(meta), guard.clone());
     tasks.spawn_essential("check the leader's keys", watching);

@@ -44,7 +44,7 @@ pub(crate) fn encode(status: &ClusterStatus, own: &Subject) -> OwnFindings {
         let command = advice.command.filter(|line| line.len() <= TEXT_LEN_MAX);
         ReportedFinding {
             kind: finding.kind.to_string(),
-            cause: cut(advice.cause),
+            cause: cut(finding.cause().to_owned()),
             cure: cut(advice.cure),
             command: command.unwrap_or_default(),
         }
