@@ -88,11 +88,11 @@ impl LoadedFile {
         }
         let (assignments, named) = file::read(&self.path)?;
         let present = values_of(&assignments, &named, &self.environment);
-        let names: BTreeSet<&String> = present.keys().chain(self.values.keys()).collect();
+        let settings: BTreeSet<&String> = present.keys().chain(self.values.keys()).collect();
         let is_changed = |name: &&String| {
             present.get(*name) != self.values.get(*name) && needs_restart(name, role)
         };
-        Ok(names.into_iter().filter(is_changed).cloned().collect())
+        Ok(settings.into_iter().filter(is_changed).cloned().collect())
     }
 }
 

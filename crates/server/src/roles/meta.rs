@@ -81,8 +81,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
         if let Some((started, monitor)) = unless_stopped(signals, joining).await? {
             let joined = &started.clients;
             if let Some(keys) = master_keys {
-                wrong_keys::start(&meta, &started.key_guard, &clients);
-                backup.guard_with(&started.key_guard);
+                wrong_keys::guard(&meta, &backup, &started.key_guard, &clients);
                 backup.connect(
                     &joined.meta,
                     &joined.topology,

@@ -6,6 +6,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use cairn_backup::metadata::MetadataBackup;
 use cairn_master_key::KeyGuard;
 use cairn_meta::Meta;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
@@ -17,7 +18,9 @@ const TERM_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause between two checks within one term. Right keys become wrong only if a store gets its first secret.
 const RECHECK_INTERVAL: Duration = Duration::from_mins(1);
 
-pub(super) fn start(meta: &Arc<Meta>, guard: &KeyGuard, tasks: &Tasks) {
+/// Keeps `backup` off the disks while the keys are wrong, and starts the task for the hand-over.
+pub(super) fn guard(meta: &Arc<Meta>, backup: &MetadataBackup, guard: &KeyGuard, tasks: &Tasks) {
+    backup.guard_with(guard);
     let watching = keep_checking(Arc::downgrade(meta), guard.clone());
     tasks.spawn_essential("check the leader's keys", watching);
 }
