@@ -6,6 +6,7 @@ Importing this module adds its actions and claims to those of `cluster`.
 import contextlib
 import subprocess
 from collections.abc import Callable, Iterator
+from pathlib import Path
 
 from bringing_back import bring_back_files
 from claims import BACKUP_FINDINGS, UNUSED, find_miscount, read_backup, read_coverage
@@ -57,6 +58,34 @@ def set_up_a_backup(operator: ClusterOperator) -> None:
     restart_each(operator, some)
     operator.admin("backup", "now", "--wait", "--timeout", "20s")
     operator.mistakes.append(Mistake(SOME_NODES, give_to_all))
+
+
+@action(3, AREAS, when=is_at_ease)
+def give_a_node_another_key(operator: ClusterOperator) -> None:
+    """The node comes to lead. Only another node may make backups, which the cluster's key must restore."""
+    nodes = operator.running("meta")
+    node = operator.random.choice(nodes)
+    key_file = operator.new_place("other-key")
+    operator.shell.run(f"(umask 077; echo {operator.random.randbytes(32).hex()} > {key_file})")
+
+    def use(path: Path) -> None:
+        config = operator.cluster.process(node)["config"]
+        operator.shell.run(f"""sed -i 's|^master_key_file = .*|master_key_file = "{path}"|' {config}""")
+        if node in operator.running():
+            restart_each(operator, [node])
+
+    use(key_file)
+    operator.mistakes.append(Mistake(f"{node} has another master key", lambda: use(operator.cluster.master_key)))
+    operator.expect(lambda status: status.reports({"master-key"}), "unnoticed", f"{node} has another master key")
+    operator.admin("transfer-leader", "0", node)
+    backup = ("backup", "verify", "--wait", "--timeout", "30s")
+    if len(nodes) == 1:
+        if operator.admin(*backup).returncode == 0:
+            raise Violation("backup", "a node with another master key has made a backup")
+        return
+    operator.expect(lambda _: operator.admin(*backup).returncode == 0, "backup", "no other node makes the backup", 60)
+    if fault := restore_onto_a_server(operator, operator.status().field("full_backup", "restorable_ms")):
+        raise Violation("backup", fault)
 
 
 @action(3, when=has_backup)

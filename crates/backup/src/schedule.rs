@@ -160,6 +160,7 @@ impl Schedule {
         let mut state = FullBackup {
             location: site.store.location(),
             interval_ms: millis(self.settings.interval),
+            retention_ms: Some(millis(self.settings.retention)),
             ..FullBackup::default()
         };
         // A node of an earlier release would neither keep the blobs of a running backup, nor continue it.
@@ -168,6 +169,15 @@ impl Schedule {
             state.obstacle = Some(UPGRADE_UNFINISHED.to_owned());
             site.take_over(term, state);
             return None;
+        }
+        match site.key_guard.check().await {
+            Ok(()) => {}
+            Err(ChangeError::Refused(reason)) => {
+                state.obstacle = Some(reason);
+                site.take_over(term, state);
+                return None;
+            }
+            Err(_) => return None,
         }
         self.agenda.load(&mut state).await.ok()?;
         site.take_over(term, state);

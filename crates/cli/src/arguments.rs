@@ -522,6 +522,9 @@ pub(crate) enum AdminCommand {
     Provision {
         /// TOML or YAML file with the users and buckets.
         file: PathBuf,
+        /// Only show the changes, with the number of objects that each new rule of expiry would delete at once.
+        #[arg(long)]
+        dry_run: bool,
     },
     /// Move in from MinIO or another S3 server: buckets, users and policies.
     #[command(subcommand)]
@@ -677,7 +680,13 @@ fn parse_address(typed: &str) -> Result<SocketAddr, String> {
     values::address(text::unquote(typed)).map_err(|expected| format!("must be {expected}"))
 }
 
+/// Parses a duration. A bare number counts as milliseconds, as in earlier releases, and draws a warning.
 pub(crate) fn parse_duration(typed: &str) -> Result<Duration, String> {
+    if let Ok(number @ 1..) = values::count(text::unquote(typed)) {
+        operator::report_line(&format!(
+            "cairn: warning: {number} counts as milliseconds, not as seconds: write {number}ms or {number}s"
+        ));
+    }
     let millis = values::duration(text::unquote(typed));
     let millis = millis.map_err(|expected| format!("must be {expected}"))?;
     Ok(Duration::from_millis(millis.unsigned_abs()))

@@ -204,7 +204,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::Events(command) => events::run(&cli()?, command)?,
         AdminCommand::Replication(command) => return replication::run(&cli()?, command),
         AdminCommand::Rewind(arguments) => return rewind::run(&cli()?, arguments),
-        AdminCommand::Provision { file } => provision::run(&cli()?, file)?,
+        AdminCommand::Provision { file, dry_run } => provision::run(&cli()?, file, *dry_run)?,
         AdminCommand::Import(command) => return import::run(&cli()?, command),
         AdminCommand::Alerts { command } => return alerts::run(&cli()?, *command),
         AdminCommand::Clock { command } => clock::run(&cli()?, command.as_ref())?,
@@ -297,4 +297,11 @@ fn report_mistakes(document: &str, attachment: Attachment<'_>) {
 pub fn report_line(line: &str) {
     // A closed standard error must neither stop a command nor change its exit code.
     let _ = writeln!(io::stderr(), "{}", printable::text(line));
+}
+
+/// Warns on standard error if a prefix or a folder probably matches none of the keys that were meant.
+fn warn_of_prefix(prefix: &str) {
+    if let Some(warning) = cairn_config::prefix::warning(prefix) {
+        report_line(&format!("cairn: warning: {warning}"));
+    }
 }

@@ -39,7 +39,7 @@ pub enum FlagValue {
 }
 
 /// Values of the aliases that are set for this process.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Aliases {
     /// Values by name of variable or option. Unknown variables of other servers are included.
     values: BTreeMap<String, String>,
@@ -210,6 +210,7 @@ impl Aliases {
         let changes = changes(alias, typed, draft);
         let changes = changes.map_err(|reason| ConfigError::named(alias.name, reason))?;
         draft.assign(changes.into_iter().map(|(setting, value)| Assignment {
+            doubt: None,
             setting,
             value,
             origin: SettingOrigin::Variable(alias.name.to_owned()),

@@ -14,7 +14,7 @@ use crate::settings::{RawValue, SETTINGS, Setting};
 use crate::{ConfigError, toml_file, values};
 
 /// Environment variables whose names begin with `CAIRN_`, in any case.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Environment(Vec<(String, String)>);
 
 /// Variables that contain the root keys or name files with them, without the prefix `CAIRN_`.
@@ -157,13 +157,15 @@ impl Environment {
             let Some(setting) = setting else {
                 continue;
             };
-            let value = setting.read(&RawValue::Text(typed.clone()), &format!("{typed:?}"));
+            let raw = RawValue::Text(typed.clone());
+            let value = setting.read(&raw, &format!("{typed:?}"));
             if let Some(value) = value.map_err(|reason| ConfigError::named(name, reason))? {
                 let origin = SettingOrigin::Variable(name.clone());
                 assignments.push(Assignment {
                     setting,
                     value,
                     origin,
+                    doubt: setting.doubt(&raw),
                 });
             }
         }

@@ -22,11 +22,13 @@
 //! - `named` handles sections that the operator names, such as `[tiers.NAME]`.
 //! - `values` parses single values, such as booleans, sizes and addresses.
 //! - `period` parses durations that need a unit.
+//! - `prefix` warns of prefixes of keys that were probably meant as paths or patterns.
 //! - `limits` checks that settings are within their ranges and consistent with each other.
 //! - `mode` applies the mode of the process to the settings.
 //! - `keys` finds the keys of the root user.
 //! - `installed` has the paths of the services of systemd.
 //! - `start_files` detects changes of the files that a process reads only at its start.
+//! - `loaded_file` finds the settings that were edited in the file since the start.
 //!
 //! The settings with their defaults:
 //!
@@ -76,10 +78,12 @@ mod keys;
 mod lifecycle;
 mod limits;
 mod load;
+mod loaded_file;
 mod log;
 mod mode;
 mod named;
 mod period;
+pub mod prefix;
 mod remote_bucket;
 mod replication;
 mod request_logs;
@@ -119,6 +123,7 @@ pub use keys::{RootCredentials, RootKeys};
 use lifecycle::LifecycleSection;
 pub use load::ConfigError;
 use load::SettingOrigins;
+pub use loaded_file::LoadedFile;
 use log::LogSection;
 pub use log::{LogFormatName, LogOutputName};
 pub use period::Period;
@@ -208,11 +213,17 @@ pub struct Config {
     /// Files from which these settings and the root keys were read.
     #[serde(skip)]
     pub start_files: StartFiles,
+    /// Configuration file; `None` if there is none that could be read again.
+    #[serde(skip)]
+    pub loaded_file: Option<LoadedFile>,
     #[serde(skip)]
     origins: SettingOrigins,
     /// Problems that were found before logging started, and that do not stop the start.
     #[serde(skip)]
     warnings: Vec<String>,
+    /// Warnings about values that have a second reading.
+    #[serde(skip)]
+    doubts: Vec<String>,
     #[serde(skip)]
     mode: Mode,
 }
@@ -266,6 +277,7 @@ mod tests {
     fn empty_file_means_the_defaults() {
         let mut config = load("", &[]).unwrap();
         config.start_files = StartFiles::default();
+        config.loaded_file = None;
         assert_eq!(config, Config::default());
     }
 

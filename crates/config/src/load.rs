@@ -11,7 +11,9 @@ use toml::{Table, Value};
 
 use crate::settings::Setting;
 use crate::toml_file::Mistake;
-use crate::{Aliases, Config, Environment, RemoteBucket, StartFiles, file, keys, values};
+use crate::{
+    Aliases, Config, Environment, LoadedFile, RemoteBucket, StartFiles, file, keys, values,
+};
 
 /// Reason why a configuration is rejected. Each message is one line that names the file, variable or setting.
 #[derive(Debug, thiserror::Error)]
@@ -67,6 +69,8 @@ pub(super) struct Assignment {
     pub(super) setting: &'static Setting,
     pub(super) value: Value,
     pub(super) origin: SettingOrigin,
+    /// Warning that the typed value has a second reading.
+    pub(super) doubt: Option<String>,
 }
 
 /// File or variable in which a value was set.
@@ -86,6 +90,7 @@ pub(super) struct Draft {
     origins: SettingOrigins,
     /// Problems that do not stop the start.
     pub(super) warnings: Vec<String>,
+    doubts: Vec<String>,
 }
 
 impl Draft {
@@ -94,6 +99,7 @@ impl Draft {
             sections: Table::try_from(defaults).expect("the defaults are valid TOML values"),
             origins: SettingOrigins::new(),
             warnings: Vec::new(),
+            doubts: Vec::new(),
         }
     }
 
@@ -107,6 +113,7 @@ impl Draft {
         for one in assignments {
             one.setting.insert(&mut self.sections, one.value);
             self.origins.insert(one.setting.name.clone(), one.origin);
+            self.doubts.extend(one.doubt);
         }
     }
 }
@@ -141,7 +148,7 @@ impl Config {
     }
 
     /// Applies all sources, and checks the result. `choose_mode` gets the value of `dev.container`.
-    fn merge(
+    pub(super) fn merge(
         file: Option<&Path>,
         environment: &Environment,
         aliases: &Aliases,
@@ -153,6 +160,9 @@ impl Config {
             .chain(keys::named_files(environment, aliases));
         let start_files = StartFiles::record(paths);
         let (from_file, named_of_file) = file.map(file::read).transpose()?.unwrap_or_default();
+        let of_file = (from_file.as_slice(), named_of_file.as_slice());
+        let loaded_file =
+            file.and_then(|path| LoadedFile::record(path, of_file, environment, aliases));
         let from_environment = environment.assignments()?;
         // `dev.container` selects the defaults, so it is needed before all other settings.
         let mut assignments = from_file.iter().chain(&from_environment);
@@ -173,8 +183,10 @@ impl Config {
         let values = draft.sections.try_into();
         let mut config = Self {
             start_files,
+            loaded_file,
             origins: draft.origins,
             warnings: draft.warnings,
+            doubts: draft.doubts,
             ..values.expect("each value was checked against its field")
         };
         config.assign_named(
@@ -224,6 +236,9 @@ impl Config {
         environment.log_warnings();
         for warning in &self.warnings {
             tracing::warn!(%warning, "ignored a setting of another S3 server");
+        }
+        for doubt in &self.doubts {
+            tracing::warn!(%doubt, "a setting can be read in two ways");
         }
         let region = &self.s3.region;
         if region.contains(char::is_uppercase) {

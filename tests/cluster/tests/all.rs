@@ -62,3 +62,4 @@ mod storage_classes;
 mod storm;
 mod tls;
 mod write_probe;
+mod wrong_key;

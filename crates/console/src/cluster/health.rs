@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use askama::Template;
-use cairn_admin_api::status::{ClusterStatus, FindingKind, NodeState};
+use cairn_admin_api::status::{ClusterStatus, Finding, FindingKind, NodeState};
 use cairn_admin_api::units::Roughly;
 
 use super::action::Action;
@@ -81,7 +81,10 @@ impl HealthPage<'_> {
     /// Returns the state of reads or of writes, which these kinds of findings obstruct.
     fn service(&self, obstacles: [FindingKind; 2], is_known: bool) -> &'static str {
         let obstacles = [obstacles, [FindingKind::NoLeader, FindingKind::MasterKey]].concat();
-        if self.status.has_finding(&obstacles) {
+        let is_obstacle = |finding: &Finding| {
+            finding.is_among(&obstacles) && !self.status.is_key_of_metadata_node(finding)
+        };
+        if self.status.findings.iter().any(is_obstacle) {
             text::health::failing()
         } else if is_known {
             text::health::working()

@@ -47,6 +47,8 @@ pub(super) type Choices = &'static [(&'static str, &'static str)];
 pub(super) enum Input {
     /// Text whose spaces count.
     Text,
+    /// Like `Text`, for the start of keys.
+    Prefix,
     /// ARN of a receiver of events, with suggestions.
     Receiver,
     Number,
@@ -90,6 +92,13 @@ impl Form {
             .iter()
             .map(|row| row.iter().map(fill).collect())
             .collect()
+    }
+
+    /// Returns the prefixes of keys that a rule has.
+    pub(super) fn prefixes(&self, rule: &Value) -> Vec<String> {
+        let fields = self.fill(rule).into_iter().flatten();
+        let prefixes = fields.filter(|filled| matches!(filled.field.input, Input::Prefix));
+        prefixes.flat_map(|filled| filled.values).collect()
     }
 
     /// Returns the rule with the changes of a submitted form. `submitted` returns the values of a field.
@@ -158,9 +167,11 @@ impl Field {
         let number =
             |number: Option<u64>, error| number.map(Value::from).ok_or(PageError::invalid(error));
         Ok(match self.input {
-            Input::Text if !typed.is_empty() => typed.into(),
+            Input::Text | Input::Prefix if !typed.is_empty() => typed.into(),
             _ if typed.trim().is_empty() => Value::Null,
-            Input::Text | Input::Receiver | Input::OneOf(_) | Input::Menu(_) => typed.trim().into(),
+            Input::Text | Input::Prefix | Input::Receiver | Input::OneOf(_) | Input::Menu(_) => {
+                typed.trim().into()
+            }
             Input::Number => number(
                 typed.trim().parse().ok(),
                 text::settings::not_a_number(self.label),
@@ -215,17 +226,9 @@ fn exact_size(bytes: u64) -> String {
 }
 
 fn parse_size(typed: &str) -> Option<u64> {
-    let Some(end) = typed.find(char::is_alphabetic) else {
-        return typed.parse().ok();
-    };
-    let (number, name) = typed.split_at(end);
-    let (_, unit) = SIZE_UNITS
-        .iter()
-        .find(|unit| unit.0.eq_ignore_ascii_case(name))?;
-    let number = number.trim_end();
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let digits: u64 = [whole, fraction].concat().parse().ok()?;
-    Some(digits.checked_mul(*unit)? / 10_u64.checked_pow(fraction.len().try_into().ok()?)?)
+    cairn_config::values::size(typed)
+        .ok()
+        .map(i64::unsigned_abs)
 }
 
 #[cfg(test)]
@@ -234,7 +237,7 @@ mod tests {
 
     #[test]
     fn shown_size_parses_to_the_same_number() {
-        for bytes in [0, 1, 1_000, 1_025, 3 << 29, 5_000_000_000, u64::MAX] {
+        for bytes in [0, 1, 1_000, 1_025, 3 << 29, 5_000_000_000, u64::MAX / 2] {
             assert_eq!(parse_size(&exact_size(bytes)), Some(bytes));
         }
         assert_eq!(parse_size("1.5gib"), Some(3 << 29));

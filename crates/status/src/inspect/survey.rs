@@ -1,7 +1,7 @@
 //! Part of the status that the groups and nodes report: the queries, and the order of the checks on their responses.
 
 use cairn_admin_api::status::{
-    ClusterStatus, Finding, MasterKeyStatus, STATUS_TIMEOUT, ServerStatus,
+    ClusterStatus, Finding, MasterKeyStatus, STATUS_TIMEOUT, ServerStatus, Subject,
 };
 use cairn_admin_api::units::name_order;
 use cairn_cluster_client::reports::{ProcessList, ProcessReport, Role, WriteHealth};
@@ -282,6 +282,15 @@ impl Inspector {
             capacity_bytes,
             list.map_or("serve", |_| "cluster"),
         ));
+    }
+
+    /// Returns the subject of the finding about the master key of this process.
+    pub(crate) fn own_subject(&self) -> Subject {
+        let name = &self.keys.process;
+        if self.topology.current().topology().meta_nodes.is_empty() {
+            return name.into();
+        }
+        own_findings::subject_of(self.own_role(), name)
     }
 
     fn own_role(&self) -> Role {

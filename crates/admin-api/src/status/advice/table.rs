@@ -21,6 +21,7 @@ const SERVING: bool = false;
 
 const READS_FAIL: &str = "Downloads of the affected objects fail. Do not wipe any disk.";
 const UPLOADS_FAIL: &str = "Uploads above 16 KiB fail. Downloads and deletions are not affected.";
+pub(super) const NODE_MAKES_NO_BACKUP: &str = "A node whose keys open no secret makes no backups. They go on only while another metadata node has the key.";
 const KEYS_FAIL: &str = "Requests fail if their access key or object depends on that master key.";
 const VAULT_FAILS: &str =
     "Without a valid token, objects with keys in Vault can be neither read nor written.";
@@ -145,6 +146,10 @@ rows! {
         "Converted objects take their space twice, so that a restore can still read them.";
     BackupLock => SERVING, "The backup's lock needs attention",
         "Whoever has the backup's key may be able to delete it, or old backups may keep their space.";
+    BackupRetention => SERVING, "Backups are kept only briefly",
+        "A mistake that is noticed after two more backups cannot be undone.";
+    ConfigNotLoaded => SERVING, "Configuration not loaded",
+        "The process still uses its earlier settings. Its next restart applies the new ones, planned or not.";
     CertificateRenewalDue => SERVING, "Certificate due for renewal", CONNECTIONS_REFUSED;
     UploadsAbandoned => SERVING, "Abandoned uploads",
         "The parts of these uploads keep their space, although no listing of objects shows them.";
