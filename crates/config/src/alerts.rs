@@ -168,7 +168,7 @@ impl Config {
 }
 
 impl SecretText {
-    fn new(text: String) -> Self {
+    pub(crate) fn new(text: String) -> Self {
         Self((!text.is_empty()).then(|| Secret::new(text)))
     }
 

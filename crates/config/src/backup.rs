@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::alerts::SecretText;
 use crate::remote_bucket::{DEFAULT_REGION, invalid};
 use crate::{Config, ConfigError, Period, RemoteBucket, values};
 
@@ -41,6 +42,9 @@ pub struct BackupSection {
     pub region: String,
     /// Access key for the S3 server.
     pub access_key: String,
+    /// Secret key for the S3 server, which only the store keeps.
+    #[serde(skip)]
+    pub secret_key: SecretText,
     /// File with the secret key for the S3 server.
     pub secret_key_file: PathBuf,
     /// File with the CA certificates of the S3 server; empty for those of the system.
@@ -84,6 +88,7 @@ impl Default for BackupSection {
             endpoint: String::new(),
             region: DEFAULT_REGION.to_owned(),
             access_key: String::new(),
+            secret_key: SecretText::default(),
             secret_key_file: PathBuf::new(),
             ca_file: PathBuf::new(),
             credentials_file: PathBuf::new(),
@@ -144,6 +149,7 @@ impl BackupSection {
             endpoint: self.endpoint.clone(),
             region: self.region.clone(),
             access_key: self.access_key.clone(),
+            secret_key: self.secret_key.clone(),
             secret_key_file: self.secret_key_file.clone(),
             ca_file: self.ca_file.clone(),
             credentials_file: self.credentials_file.clone(),

@@ -24,6 +24,7 @@
 //! - `limits` checks that settings are within their ranges and consistent with each other.
 //! - `mode` applies the mode of the process to the settings.
 //! - `keys` finds the keys of the root user.
+//! - `store_wide` converts the settings that the store keeps to and from pairs of name and value.
 //! - `start_files` detects changes of the files that a process reads only at its start.
 //!
 //! The settings with their defaults:
@@ -83,6 +84,7 @@ mod serve;
 mod settings;
 mod start_files;
 mod store;
+pub mod store_wide;
 mod tiers;
 mod tls;
 pub mod toml_file;
@@ -91,6 +93,7 @@ mod website;
 
 use std::collections::BTreeMap;
 
+use cairn_runtime::Secret;
 use cairn_types::mode::Mode;
 use serde::{Deserialize, Serialize};
 
@@ -204,6 +207,9 @@ pub struct Config {
     pub start_files: StartFiles,
     #[serde(skip)]
     origins: SettingOrigins,
+    /// Typed values of the settings in named sections, by their full names.
+    #[serde(skip)]
+    named_values: BTreeMap<String, Secret<String>>,
     /// Problems that were found before logging started, and that do not stop the start.
     #[serde(skip)]
     warnings: Vec<String>,

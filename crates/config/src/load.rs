@@ -69,12 +69,14 @@ pub(super) struct Assignment {
     pub(super) origin: SettingOrigin,
 }
 
-/// File or variable in which a value was set.
+/// Place in which a value was set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum SettingOrigin {
     File(PathBuf, Position),
     /// Name of an environment variable, or of a command-line option of another S3 server.
     Variable(String),
+    /// Record of the store-wide settings.
+    Store,
 }
 
 /// Origin of each setting that was set explicitly, keyed by `section.key`.
@@ -269,7 +271,7 @@ impl Config {
                 mistake: Mistake { position, reason },
             },
             Some(SettingOrigin::Variable(name)) => ConfigError::named(&name, reason),
-            None => error,
+            Some(SettingOrigin::Store) | None => error,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Sections that the operator names, such as `[tiers.NAME]`, and their variables, such as
 //! `CAIRN_TIERS_<NAME>_<KEY>`. These settings cannot be in the fixed list of the module `settings`.
 
-use cairn_runtime::text;
+use cairn_runtime::{Secret, text};
 use cairn_types::cluster::is_node_name;
 
 use crate::Config;
@@ -99,6 +99,8 @@ impl Config {
         for assignment in assignments.filter(|one| !plain(&one.typed).is_empty()) {
             let setting = assignment.setting;
             let full_name = [setting.section, &setting.name, setting.key].join(".");
+            let typed = Secret::new(assignment.typed.clone());
+            self.named_values.insert(full_name.clone(), typed);
             self.origins.insert(full_name, assignment.origin);
             (setting.set)(self, &setting.name, setting.key, &assignment.typed);
         }

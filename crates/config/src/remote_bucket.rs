@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use http::Uri;
 
+use crate::alerts::SecretText;
 use crate::named::plain;
 use crate::{ConfigError, values};
 
@@ -23,6 +24,8 @@ pub struct RemoteBucket {
     pub region: String,
     /// Access key id.
     pub access_key: String,
+    /// Secret of `access_key`, which only the store keeps.
+    pub secret_key: SecretText,
     /// Path of a file that contains the secret of `access_key`.
     pub secret_key_file: PathBuf,
     /// File with the CA certificates of the server; empty for those of the system.
@@ -69,6 +72,7 @@ impl RemoteBucket {
             "endpoint" => self.endpoint = plain(typed),
             "region" => self.region = plain(typed),
             "access_key" => self.access_key = plain(typed),
+            "secret_key" => self.secret_key = SecretText::new(plain(typed)),
             "secret_key_file" => self.secret_key_file = values::path(typed).into(),
             "ca_file" => self.ca_file = values::path(typed).into(),
             "credentials_file" => self.credentials_file = values::path(typed).into(),
@@ -141,7 +145,13 @@ impl RemoteBucket {
             let expected = "a URL such as https://sts.example.com";
             return Err(self.invalid("sts_address", expected, &self.sts_address));
         }
-        let has_key = !self.access_key.is_empty() || is_set(&self.secret_key_file);
+        if self.secret_key.get().is_some() && is_set(&self.secret_key_file) {
+            let setting = format!("{}.secret_key", self.section);
+            let reason = "and secret_key_file are both set: remove one of them";
+            return Err(ConfigError::value(&setting, reason));
+        }
+        let has_secret = self.secret_key.get().is_some() || is_set(&self.secret_key_file);
+        let has_key = !self.access_key.is_empty() || has_secret;
         let is_id = !self.access_key.is_empty()
             && self.access_key.bytes().all(|byte| byte.is_ascii_graphic());
         match (has_key, is_set(&self.credentials_file), has_token) {
@@ -150,7 +160,7 @@ impl RemoteBucket {
                 "an access key for the S3 server",
                 &self.access_key,
             )),
-            (_, false, false) if !is_set(&self.secret_key_file) => {
+            (_, false, false) if !has_secret => {
                 Err(self.invalid("secret_key_file", "the file with the secret key", ""))
             }
             (true, false, false) | (false, true, false) | (false, false, true) => Ok(()),

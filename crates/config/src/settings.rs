@@ -14,7 +14,7 @@ use crate::values::{self, Parsed};
 use crate::{Config, toml_file};
 
 /// Settings whose values no error may repeat.
-const SECRETS: [&str; 2] = ["alerts.heartbeat_url", "alerts.smtp_password"];
+pub(super) const SECRETS: [&str; 2] = ["alerts.heartbeat_url", "alerts.smtp_password"];
 
 /// All settings, ordered by name.
 pub(super) static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
@@ -163,6 +163,11 @@ impl Setting {
         let names = SETTINGS.iter().map(|setting| setting.name.as_str());
         let name = toml_file::closest(typed, names)?;
         SETTINGS.iter().find(|setting| setting.name == name)
+    }
+
+    /// Whether the value is a list of free texts.
+    pub(super) const fn is_list(&self) -> bool {
+        matches!(self.kind, Kind::Texts)
     }
 
     /// Returns the name of the setting's environment variable.

@@ -1,0 +1,498 @@
+//! Settings that concern the whole store, as plain pairs of name and value. `cairn-settings` keeps them in the store.
+//!
+//! They have the names, parsers and checks of the configuration file. Only `secret_key` exists in no file.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use toml::{Table, Value};
+
+use crate::alerts::{SecretText, WEBHOOKS};
+use crate::events::TARGETS;
+use crate::load::SettingOrigin;
+use crate::named::{Family, plain};
+use crate::replication::REMOTES;
+use crate::settings::{RawValue, SECRETS, SETTINGS, Setting};
+use crate::tiers::TIERS;
+use crate::{BackupSection, Config, ConfigError, values};
+
+/// Text that is shown in place of a secret.
+pub const HIDDEN: &str = "***";
+
+/// Name of the setting whose default could delete backups.
+pub const RETENTION: &str = "backup.retention";
+
+/// Maximum length of a value in bytes.
+const VALUE_LEN_MAX: usize = 4096;
+
+/// Key for the secret of an access key. A configuration file names a file with that secret instead.
+const SECRET_KEY: &str = "secret_key";
+
+const BACKUP_SECRET_KEY: &str = "backup.secret_key";
+
+/// Settings in `[backup]` that a process needs before it can read the store.
+const START_SETTINGS: [&str; 6] = [
+    "backup.url",
+    "backup.restore_point",
+    "backup.on_disks",
+    "backup.interval",
+    "backup.snapshot_interval",
+    "backup.max_held_bytes",
+];
+
+/// Values by the full names of their settings. They include secrets, so never log them.
+pub type Values = BTreeMap<String, String>;
+
+/// Settings that are checked, agreed on and applied together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Area {
+    /// Place and schedule of the backup of everything.
+    Backup,
+    /// Mail, webhooks and the heartbeat.
+    Alerts,
+    /// Cold tiers.
+    Tiers,
+    /// Servers for replicas.
+    Remotes,
+    /// Receivers of events.
+    Targets,
+}
+
+/// Store-wide setting that a file or a variable names. Has no `Debug`, because the value may be a secret.
+#[derive(Clone)]
+pub struct Pin {
+    /// Value in the form that [`parse`] returns.
+    pub value: String,
+    /// File and line, or name of the variable.
+    pub origin: String,
+}
+
+impl Area {
+    /// All areas.
+    pub const ALL: [Self; 5] = [
+        Self::Backup,
+        Self::Alerts,
+        Self::Tiers,
+        Self::Remotes,
+        Self::Targets,
+    ];
+
+    /// Returns the area of a setting or a section; `None` if that is not store-wide.
+    pub fn of(name: &str) -> Option<Self> {
+        let mut areas = Self::ALL.into_iter();
+        let found = areas.find(|area| is_within(name, area.section()));
+        found.filter(|_| !START_SETTINGS.contains(&name))
+    }
+
+    /// Returns the section that contains all settings of the area.
+    pub const fn section(self) -> &'static str {
+        match self {
+            Self::Backup => "backup",
+            Self::Alerts => "alerts",
+            Self::Tiers => TIERS.section,
+            Self::Remotes => REMOTES.section,
+            Self::Targets => TARGETS.section,
+        }
+    }
+
+    /// Whether a setting belongs to the area.
+    pub fn has(self, name: &str) -> bool {
+        Self::of(name) == Some(self)
+    }
+
+    /// Whether the gateways of a cluster use the area, and not the metadata nodes.
+    pub const fn is_of_gateways(self) -> bool {
+        matches!(self, Self::Remotes | Self::Targets)
+    }
+}
+
+/// Whether `name` is `section` itself, or a setting or section inside it.
+pub fn is_within(name: &str, section: &str) -> bool {
+    let rest = name.strip_prefix(section);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
+/// Returns the section of a setting, such as `tiers.cold`.
+pub fn section_of(name: &str) -> &str {
+    name.rsplit_once('.').map_or(name, |(section, _)| section)
+}
+
+/// Whether the value of a setting must be sealed, and never be shown.
+pub fn is_secret(name: &str) -> bool {
+    let is_receiver = is_within(name, WEBHOOKS.section) || is_within(name, TARGETS.section);
+    match name.rsplit('.').next() {
+        Some(SECRET_KEY) => true,
+        Some("url" | "token") => is_receiver,
+        _ => SECRETS.contains(&name),
+    }
+}
+
+/// Returns the text that may be shown for the value of a setting.
+pub fn shown<'a>(name: &str, value: &'a str) -> &'a str {
+    if is_secret(name) { HIDDEN } else { value }
+}
+
+/// Whether a setting describes the backup's place or its keys, and not the schedule.
+pub fn is_of_backup_place(name: &str) -> bool {
+    Area::Backup.has(name)
+        && ![RETENTION, "backup.full_interval", "backup.verify_period"].contains(&name)
+}
+
+/// Returns the defaults of the store-wide settings with fixed names.
+pub fn defaults() -> Values {
+    let config = Config::default();
+    let names = fixed_settings().map(|setting| setting.name.as_str());
+    let with_default = |name: &str| (name.to_owned(), config.text_of(name).unwrap_or_default());
+    names.chain([BACKUP_SECRET_KEY]).map(with_default).collect()
+}
+
+/// Checks that `name` is a store-wide setting.
+///
+/// # Errors
+/// One line with advice.
+pub fn check_name(name: &str) -> Result<(), String> {
+    if name == BACKUP_SECRET_KEY || fixed_settings().any(|setting| setting.name == name) {
+        return Ok(());
+    }
+    let typed = name.escape_debug();
+    if SETTINGS.iter().any(|setting| setting.name == name) {
+        return Err(format!(
+            "{typed} is read when a process starts, so the store cannot keep it: set it in the configuration file"
+        ));
+    }
+    let advice = match (split_named(name), Setting::closest(name)) {
+        (Some((family, section, key)), _) => match find_named(family, section, key) {
+            Ok(()) => return Ok(()),
+            Err(advice) => advice,
+        },
+        (None, Some(meant)) => format!("did you mean {}?", meant.name),
+        (None, None) => {
+            "the store keeps backup.KEY, alerts.KEY, alerts.webhooks.NAME.KEY, tiers.NAME.KEY, \
+                         replication.remotes.NAME.KEY and events.targets.NAME.KEY"
+                .to_owned()
+        }
+    };
+    Err(format!("there is no setting {typed}: {advice}"))
+}
+
+/// Checks one setting by itself, and returns its value in the form that is stored and compared.
+///
+/// # Errors
+/// One line with advice, which repeats no secret.
+pub fn parse(name: &str, typed: &str) -> Result<String, String> {
+    check_name(name)?;
+    if typed.len() > VALUE_LEN_MAX || typed.contains(char::is_control) {
+        return Err(format!(
+            "{name} must be one line of at most {VALUE_LEN_MAX} bytes"
+        ));
+    }
+    let value = match fixed_settings().find(|setting| setting.name == name) {
+        Some(setting) => parse_fixed(setting, typed)?,
+        None => named_text(name, typed),
+    };
+    if value.is_empty() {
+        return Err(format!(
+            "{name} needs a value: to remove it, run `cairn admin config unset {name}`"
+        ));
+    }
+    if is_secret(name) && value == HIDDEN {
+        return Err(format!("{name} must be the secret itself, not {HIDDEN}"));
+    }
+    if name.ends_with("_file") && !Path::new(&value).is_absolute() {
+        return Err(format!(
+            "{name} must be an absolute path on the server, not {value:?}"
+        ));
+    }
+    Ok(value)
+}
+
+impl Config {
+    /// Returns the store-wide settings that the file and the variables name. An empty value names nothing.
+    pub fn pins(&self) -> BTreeMap<String, Pin> {
+        let pin_of = |(name, origin): (&String, &SettingOrigin)| {
+            Area::of(name)?;
+            let origin = match origin {
+                SettingOrigin::File(path, position) => {
+                    format!("{}, line {}", path.display(), position.line)
+                }
+                SettingOrigin::Variable(variable) => variable.clone(),
+                SettingOrigin::Store => return None,
+            };
+            let value = self.text_of(name).filter(|value| !value.is_empty())?;
+            Some((name.clone(), Pin { value, origin }))
+        };
+        self.origins.iter().filter_map(pin_of).collect()
+    }
+
+    /// Returns these settings with `values` in place of their own in one area. Ignores the values of other areas,
+    /// and those that only a later release has. With `backup.url`, the place of the backup stays as it is.
+    ///
+    /// # Errors
+    /// When the values are invalid together.
+    pub fn with_area(&self, area: Area, values: &Values) -> Result<Self, ConfigError> {
+        let mut values = values.clone();
+        values.retain(|name, _| area.has(name) && check_name(name).is_ok());
+        let mut config = self.clone();
+        config.clear_area(area, from_fixed(&values)?);
+        for (name, value) in &values {
+            if let Some((family, section, key)) = split_named(name) {
+                (family.set)(&mut config, section, key, value);
+            }
+            config.origins.insert(name.clone(), SettingOrigin::Store);
+        }
+        let checked = match area {
+            Area::Backup => config.backup.check(),
+            Area::Alerts => config.check_alerts(),
+            Area::Tiers => config.check_tiers(),
+            Area::Remotes => config.check_remotes(),
+            Area::Targets => config.check_targets(),
+        };
+        checked.map_err(offer_secret_key)?;
+        Ok(config)
+    }
+
+    /// Removes the named sections of an area, and takes its other settings from `fixed`.
+    fn clear_area(&mut self, area: Area, fixed: Self) {
+        match area {
+            Area::Backup => self.backup = self.backup.with_store_wide(fixed.backup),
+            Area::Alerts => {
+                self.alerts = fixed.alerts;
+                self.webhooks.clear();
+            }
+            Area::Tiers => self.tiers.clear(),
+            Area::Remotes => self.remotes.clear(),
+            // The targets from MinIO's variables have no origin, and stay.
+            Area::Targets => self.targets.retain(|name, _| {
+                let kind = format!("{}.{name}.type", TARGETS.section);
+                !self.origins.contains_key(&kind)
+            }),
+        }
+        self.origins.retain(|name, _| !area.has(name));
+    }
+
+    /// Returns the value of a store-wide setting as text, even if it is a secret.
+    fn text_of(&self, name: &str) -> Option<String> {
+        if let Some(typed) = self.named_values.get(name) {
+            return Some(named_text(name, typed.expose()));
+        }
+        let secret = match name {
+            "alerts.smtp_password" => &self.alerts.smtp_password,
+            "alerts.heartbeat_url" => &self.alerts.heartbeat_url,
+            _ => {
+                return match self.value(name)? {
+                    Value::String(text) => Some(text),
+                    Value::Array(items) => {
+                        let texts: Vec<_> = items.iter().filter_map(Value::as_str).collect();
+                        Some(texts.join(","))
+                    }
+                    other => Some(other.to_string()),
+                };
+            }
+        };
+        secret.get().map(str::to_owned)
+    }
+}
+
+impl BackupSection {
+    /// Returns the section with the store-wide settings of `stored`.
+    fn with_store_wide(&self, stored: Self) -> Self {
+        if !self.url.is_empty() {
+            return Self {
+                retention: stored.retention,
+                full_interval: stored.full_interval,
+                verify_period: stored.verify_period,
+                ..self.clone()
+            };
+        }
+        Self {
+            restore_point: self.restore_point.clone(),
+            on_disks: self.on_disks,
+            interval: self.interval,
+            snapshot_interval: self.snapshot_interval,
+            max_held_bytes: self.max_held_bytes,
+            ..stored
+        }
+    }
+}
+
+fn fixed_settings() -> impl Iterator<Item = &'static Setting> {
+    let all = SETTINGS.iter();
+    all.filter(|setting| Area::of(&setting.name).is_some())
+}
+
+/// Splits the name of a setting in a named section into the kind of section, its name and the key.
+fn split_named(name: &str) -> Option<(&'static Family, &str, &str)> {
+    let families: [&'static Family; 4] = [&WEBHOOKS, &TIERS, &REMOTES, &TARGETS];
+    families.into_iter().find_map(|family| {
+        let rest = name.strip_prefix(family.section)?.strip_prefix('.')?;
+        let (section, key) = rest.rsplit_once('.')?;
+        Some((family, section, key))
+    })
+}
+
+fn find_named(family: &Family, section: &str, key: &str) -> Result<(), String> {
+    let is_s3_server = [TIERS.section, REMOTES.section].contains(&family.section);
+    let key = if is_s3_server && key == SECRET_KEY {
+        "secret_key_file"
+    } else {
+        key
+    };
+    family.find(section, key).map(drop)
+}
+
+/// Returns a typed value of a named section without its quotes and brackets.
+fn named_text(name: &str, typed: &str) -> String {
+    match split_named(name) {
+        Some((family, _, key)) if family.lists.contains(&key) => values::list(typed).join(","),
+        _ => plain(typed),
+    }
+}
+
+fn parse_fixed(setting: &Setting, typed: &str) -> Result<String, String> {
+    let raw = RawValue::Text(typed.to_owned());
+    let Some(value) = setting.read(&raw, &format!("{typed:?}"))? else {
+        return Ok(String::new());
+    };
+    let mut sections = Table::new();
+    setting.insert(&mut sections, value);
+    let config: Config = sections.try_into().expect("`read` has checked the value");
+    Ok(config.text_of(&setting.name).unwrap_or_default())
+}
+
+/// Returns the defaults with those of `values` that have fixed names. Their texts are not parsed again, so that a
+/// password keeps its quotes.
+fn from_fixed(values: &Values) -> Result<Config, ConfigError> {
+    let mut sections = Table::new();
+    for setting in fixed_settings() {
+        let Some(text) = values.get(&setting.name) else {
+            continue;
+        };
+        let value = if setting.is_list() {
+            Value::from(values::list(text))
+        } else {
+            Value::from(text.as_str())
+        };
+        setting.insert(&mut sections, value);
+    }
+    let mut config: Config = sections.try_into().map_err(|error: toml::de::Error| {
+        ConfigError::value("a stored value", format!("is invalid: {}", error.message()))
+    })?;
+    let secret_key = values.get(BACKUP_SECRET_KEY).cloned();
+    config.backup.secret_key = SecretText::new(secret_key.unwrap_or_default());
+    Ok(config)
+}
+
+/// Rewords the error about a missing `secret_key_file`, because the store also takes the secret itself.
+fn offer_secret_key(error: ConfigError) -> ConfigError {
+    match &error {
+        ConfigError::Value { setting, .. }
+            if setting.ends_with(".secret_key_file") && !Area::Targets.has(setting) =>
+        {
+            let setting = setting.trim_end_matches("_file");
+            ConfigError::value(setting, "or secret_key_file must be set")
+        }
+        _ => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::load;
+
+    const FILE: &str = "[backup]\ndestination = '/backup'\nretention = '720h'\ninterval = '1s'\n\
+                        [alerts]\nsmtp_url = 'mail.invalid'\nmail_to = ['a@b.invalid', 'c@d.invalid']\n\
+                        smtp_user = 'me'\nsmtp_password = 'hush'\n\
+                        [events.targets.hook]\ntype = 'webhook'\nurl = 'http://hook.invalid/hush'\n";
+
+    fn parsed(pairs: &[(&str, &str)]) -> Values {
+        let pairs = pairs.iter();
+        pairs
+            .map(|(name, typed)| ((*name).to_owned(), parse(name, typed).unwrap()))
+            .collect()
+    }
+
+    #[test]
+    fn pins_name_their_origin_and_give_the_same_settings_again() {
+        let variables = [
+            ("CAIRN_ALERTS_WEBHOOKS_CHAT_URL", "'https://a.invalid/hush'"),
+            ("CAIRN_BACKUP_ENDPOINT", ""),
+        ];
+        let config = load(FILE, &variables).unwrap();
+        let pins = config.pins();
+        assert_eq!(pins[RETENTION].value, "30d");
+        assert!(pins[RETENTION].origin.ends_with("cairn.toml, line 3"));
+        assert_eq!(pins["alerts.webhooks.chat.url"].origin, variables[0].0);
+        assert!(!pins.contains_key("backup.interval") && !pins.contains_key("backup.endpoint"));
+
+        let values: Values = pins
+            .into_iter()
+            .map(|(name, pin)| (name, pin.value))
+            .collect();
+        let mut again = load("[backup]\ninterval = '1s'", &[]).unwrap();
+        for area in Area::ALL {
+            again = again.with_area(area, &values).unwrap();
+        }
+        assert_eq!(
+            (again.backup, again.alerts, again.webhooks, again.targets),
+            (
+                config.backup,
+                config.alerts,
+                config.webhooks,
+                config.targets
+            )
+        );
+        let mut shown = values.iter().map(|(name, value)| shown(name, value));
+        assert!(shown.all(|text| !text.contains("hush")));
+    }
+
+    #[test]
+    fn mistakes_get_advice_and_show_no_secret() {
+        for (name, typed, expected) in [
+            ("backup.retension", "30d", "did you mean backup.retention?"),
+            (RETENTION, "30", "a duration with a unit"),
+            (RETENTION, "", "config unset"),
+            ("backup.on_disks", "false", "configuration file"),
+            ("s3.region", "eu-1", "configuration file"),
+            ("tiers.Cold.url", "s3://b", "a-z, 0-9 and -"),
+            ("tiers.cold.password", "hush", "a tier has"),
+            ("events.targets.a.secret_key", "hush", "a target has"),
+            ("backup.ca_file", "ca.pem", "absolute path"),
+            ("alerts.smtp_password", "hush\nhush", "one line"),
+            ("alerts.smtp_password", HIDDEN, "the secret itself"),
+        ] {
+            let error = parse(name, typed).unwrap_err();
+            assert!(
+                error.contains(expected) && !error.contains("hush"),
+                "{error}"
+            );
+        }
+    }
+
+    #[test]
+    fn bucket_needs_its_secret_key_from_exactly_one_source() {
+        let mut pairs = vec![
+            ("tiers.cold.url", "s3://cold"),
+            ("tiers.cold.endpoint", "https://s3.invalid"),
+            ("tiers.cold.access_key", "key"),
+        ];
+        let check = |pairs: &[_]| Config::default().with_area(Area::Tiers, &parsed(pairs));
+        let error = check(&pairs).unwrap_err().to_string();
+        assert!(error.contains("secret_key or secret_key_file"), "{error}");
+        pairs.push(("tiers.cold.secret_key", "hush"));
+        assert!(!format!("{:?}", check(&pairs).unwrap()).contains("hush"));
+        pairs.push(("tiers.cold.secret_key_file", "/secret"));
+        assert!(check(&pairs).is_err());
+    }
+
+    #[test]
+    fn url_keeps_its_place_and_takes_the_stored_retention() {
+        let config = load("[backup]\nurl = '/old'", &[]).unwrap();
+        let values = parsed(&[("backup.destination", "/new"), (RETENTION, "9d")]);
+        let backup = config.with_area(Area::Backup, &values).unwrap().backup;
+        assert_eq!(backup.place(), "/old");
+        assert_eq!(backup.retention.to_string(), "9d");
+    }
+}
