@@ -11,7 +11,7 @@ pub use points::{POINTS_PATH, PointList, PointSummary, PointsRequest};
 
 /// Reason why a leader without a destination refuses a call.
 pub const NO_DESTINATION: &str =
-    "there is no backup of everything: set backup.destination, in a cluster on all metadata nodes";
+    "there is no backup of everything: run `cairn admin config set backup.destination=PLACE`";
 
 /// Request to the backup of everything. It travels as JSON, and so does its `Result<_, ChangeError>`.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -9,6 +9,7 @@ pub mod backup;
 pub mod bucket_deletion;
 pub mod census;
 pub mod clock;
+pub mod config;
 pub mod convert;
 pub mod disks;
 pub mod drain;
@@ -51,6 +52,7 @@ use cairn_keys::Keys;
 use cairn_master_key::MasterKeys;
 use cairn_replication::Replication;
 use cairn_request_log::Recorder;
+use cairn_settings::Keeper;
 use cairn_status::monitor::Monitor;
 use cairn_targets::Targets;
 use futures::future::BoxFuture;
@@ -90,6 +92,8 @@ pub struct Admin {
     pub master_keys: Option<MasterKeys>,
     /// Writes those keys to a file.
     pub master_key_saver: Option<keys::MasterKeySaver>,
+    /// Follows and changes the settings that the store keeps.
+    pub settings: Arc<Keeper>,
     /// `None` in a cluster, whose metadata nodes check the places.
     pub place_checker: Option<PlaceChecker>,
     /// `None` in a process without a gateway.

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use cairn_cluster_client::{Blobs, MetaClient, ShardClient, TopologyCache};
 use cairn_crypto::KeyRing;
-use cairn_meta::{BackupConfig, BackupStore};
+use cairn_meta::{BackupConfig, BackupPolicy, BackupStore};
 use cairn_runtime::Tasks;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use tokio::sync::watch;
 
 use crate::places::disks::DiskStore;
 
@@ -22,14 +23,12 @@ pub struct MetadataSettings {
     pub elsewhere: Option<Arc<dyn BackupStore>>,
     /// Whether the disks are the place if there is no other. They need a master key.
     pub may_use_disks: bool,
-    /// Whether `backup.destination` is set, whose backup the gauges `cairn_backup_…` then show.
-    pub has_destination: bool,
     /// Time between two shipments of the log.
     pub interval: Duration,
     /// Time between two snapshots.
     pub snapshot_interval: Duration,
-    /// Age at which a snapshot is deleted, if a newer one is verified.
-    pub retention: Duration,
+    /// Retention and gauges, until `set_policy` changes them.
+    pub policy: BackupPolicy,
     /// Size of the replaced shards that are kept for the backup, above which no more blobs are replaced.
     pub max_held_bytes: u64,
 }
@@ -38,6 +37,7 @@ pub struct MetadataSettings {
 pub struct MetadataBackup {
     config: Option<BackupConfig>,
     disks: Arc<DiskStore>,
+    policy: watch::Sender<BackupPolicy>,
 }
 
 impl MetadataBackup {
@@ -46,15 +46,24 @@ impl MetadataBackup {
         let disks = Arc::new(DiskStore::default());
         let default: Arc<dyn BackupStore> = Arc::<DiskStore>::clone(&disks);
         let default = settings.may_use_disks.then_some(default);
+        let policy = watch::Sender::new(settings.policy);
         let config = settings.elsewhere.or(default).map(|store| BackupConfig {
             store,
             interval: settings.interval,
             snapshot_interval: settings.snapshot_interval,
-            retention: settings.retention,
             max_held_bytes: settings.max_held_bytes,
-            exports_times: !settings.has_destination,
+            policy: policy.subscribe(),
         });
-        Self { config, disks }
+        Self {
+            config,
+            disks,
+            policy,
+        }
+    }
+
+    /// Gives all metadata nodes of the process a new policy.
+    pub fn set_policy(&self, policy: BackupPolicy) {
+        self.policy.send_replace(policy);
     }
 
     /// Returns the configuration for the metadata nodes; `None` if there is no backup.

@@ -20,6 +20,7 @@ use bucket::BucketStore;
 use directory::DirectoryStore;
 
 /// Place outside the store, as `backup.destination` or a cold tier names it.
+#[derive(Clone)]
 pub enum Location {
     /// Directory that an operator has created or mounted. It is never created here.
     Directory(PathBuf),

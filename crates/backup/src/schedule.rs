@@ -35,7 +35,7 @@ use crate::verification::Verification;
 use agenda::Agenda;
 pub use local::{LocalMetadata, LocalNode};
 pub(crate) use lookout::{Depth, Lookout};
-pub use parts::{ScheduleParts, ScheduleSettings};
+pub use parts::{DeletionCheck, ScheduleParts, ScheduleSettings};
 pub(crate) use progress::Progress;
 pub(crate) use site::Site;
 
@@ -65,6 +65,7 @@ pub(crate) struct Schedule {
     places: SharedPlaces,
     settings: ScheduleSettings,
     agenda: Agenda,
+    may_delete: DeletionCheck,
 }
 
 impl Schedule {
@@ -75,6 +76,7 @@ impl Schedule {
         parts: ScheduleParts,
     ) -> Option<Self> {
         let tasks = parts.tasks.clone();
+        let may_delete = Arc::clone(&parts.may_delete);
         let partial = PartialRestores::new(&parts);
         let site = Arc::new(Site::new(places.backup()?, settings, parts));
         let writer = Arc::downgrade(&site);
@@ -96,11 +98,22 @@ impl Schedule {
             fault: Mutex::default(),
             places: places.clone(),
             settings,
+            may_delete,
         })
     }
 
-    /// Leads and follows in turn, forever.
+    /// Works until its tasks are stopped, and then withdraws its gauges, because the process may go on without a backup.
     pub(crate) async fn run(&self) {
+        tokio::select! {
+            biased;
+            () = self.tasks.stopped() => {}
+            () = Box::pin(self.take_turns()) => {}
+        }
+        self.site.stand_down();
+    }
+
+    /// Leads and follows in turn, forever.
+    async fn take_turns(&self) {
         loop {
             self.site.stand_down();
             scratch::remove_all(&self.site.local).await;

@@ -1,6 +1,7 @@
 //! The backup of everything as the metadata nodes of a process see it: its part of their status, and its calls.
 
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_admin_api::ChangeError;
@@ -8,34 +9,46 @@ use cairn_admin_api::backup::NO_DESTINATION;
 use cairn_admin_api::status::BackupView;
 use cairn_cluster_client::meta::HostedKind;
 use cairn_meta::{HostedService, Meta};
+use cairn_runtime::Mutex;
 use futures::future::BoxFuture;
 
 use crate::calls;
 use crate::histories::SharedPlaces;
 use crate::schedule::{Schedule, ScheduleParts, ScheduleSettings};
 
+/// Pause between two looks at a schedule that is taking over.
+const TAKEOVER_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Number of those looks, so that a call succeeds right after a change of the settings.
+const TAKEOVER_ATTEMPTS: usize = 40;
+
 /// Backup of everything of one process. It exists before the metadata is open, so that a node which is starting does
 /// not appear to lack the setting.
+#[derive(Default)]
 pub struct BackupService {
     /// Path or URL; `None` if the process makes no such backup.
-    destination: Option<String>,
+    destination: Mutex<Option<String>>,
     /// Weak, because the schedule refers to the metadata nodes. Its task owns it.
-    schedule: OnceLock<Weak<Schedule>>,
+    schedule: Mutex<Weak<Schedule>>,
 }
 
 impl BackupService {
     /// Creates the service for the path or URL in the settings, which is empty if there is no backup of everything.
     pub fn new(destination: &str) -> Arc<Self> {
+        let service = Self::default();
+        service.set_destination(destination);
+        Arc::new(service)
+    }
+
+    /// Replaces the path or URL. The caller has stopped the schedule for the former one.
+    pub fn set_destination(&self, destination: &str) {
         let trimmed = || destination.trim_end_matches('/').to_owned();
-        Arc::new(Self {
-            destination: (!destination.is_empty()).then(trimmed),
-            schedule: OnceLock::new(),
-        })
+        *self.destination.lock() = (!destination.is_empty()).then(trimmed);
     }
 
     /// Whether the process makes a backup of everything while it leads.
     pub fn has_destination(&self) -> bool {
-        self.destination.is_some()
+        self.destination.lock().is_some()
     }
 
     /// Serves the calls that reach a metadata node, for as long as this value exists.
@@ -46,15 +59,30 @@ impl BackupService {
     /// Starts the schedule, unless `places` has no place for backups.
     pub fn start(&self, places: &SharedPlaces, settings: ScheduleSettings, parts: ScheduleParts) {
         if let Some(schedule) = Schedule::new(places, settings, parts).map(Arc::new) {
-            self.schedule.get_or_init(|| Arc::downgrade(&schedule));
+            *self.schedule.lock() = Arc::downgrade(&schedule);
             let tasks = schedule.tasks.clone();
-            tasks.spawn_essential("back up everything", async move { schedule.run().await });
+            tasks.spawn_essential_until_done(
+                "back up everything",
+                async move { schedule.run().await },
+            );
         }
     }
 
     /// Returns the schedule; `None` while the process starts or stops.
     pub(crate) fn schedule(&self) -> Option<Arc<Schedule>> {
-        self.schedule.get()?.upgrade()
+        self.schedule.lock().upgrade()
+    }
+
+    /// Returns the schedule once it writes the backup; `None` if it does not begin to soon.
+    async fn writing_schedule(&self) -> Option<Arc<Schedule>> {
+        for _ in 0..TAKEOVER_ATTEMPTS {
+            let schedule = self.schedule();
+            if let Some(schedule) = schedule.filter(|found| found.site.published().is_some()) {
+                return Some(schedule);
+            }
+            tokio::time::sleep(TAKEOVER_INTERVAL).await;
+        }
+        None
     }
 
     async fn serve(&self, request: &[u8]) -> Result<Bytes, ChangeError> {
@@ -66,21 +94,20 @@ impl BackupService {
                 "the leader of group 0 runs a release without this request: finish the upgrade",
             )
         })?;
-        let schedule = self.schedule();
-        let Some(schedule) = schedule.filter(|one| one.site.published().is_some()) else {
+        let Some(schedule) = self.writing_schedule().await else {
             let reason = "no metadata node writes the backup at present: try again";
             return Err(ChangeError::Unavailable(reason.to_owned()));
         };
         tokio::select! {
             reply = Box::pin(calls::serve(&schedule, call)) => Ok(reply),
-            () = schedule.tasks.stopped() => Err(ChangeError::Incomplete("the node is stopping".to_owned())),
+            () = schedule.tasks.stopped() => Err(ChangeError::Incomplete("the node is stopping, or has new settings".to_owned())),
         }
     }
 }
 
 impl HostedService for BackupService {
     fn view(&self) -> Bytes {
-        let Some(location) = self.destination.clone() else {
+        let Some(location) = self.destination.lock().clone() else {
             return Bytes::new();
         };
         let mut view = BackupView {

@@ -161,6 +161,7 @@ impl TestServer {
             keys: keys.clone(),
             identities: self.identities(),
             shards: self.shards.clone(),
+            may_delete: Arc::new(|| Box::pin(async { true })),
             metrics: Metrics::new(),
             tasks: self.tasks.clone(),
         };

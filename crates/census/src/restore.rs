@@ -52,6 +52,8 @@ pub struct RestorePlan {
     pub began_ms: u64,
     /// Bytes of the point's volumes that may have blobs.
     pub total_bytes: u64,
+    /// Retention of the original's backup; `None` if the point does not name it.
+    pub retention_ms: Option<u64>,
     /// First and last ids of ranges that include all placement groups of the original.
     pub former_groups: Vec<(u32, u32)>,
     /// Storage classes that the original had mapped to pools.

@@ -91,7 +91,7 @@ impl Notifier {
         if !is_topic(consumer) {
             let target = self.open_target(consumer, &subscriber.account);
             return Ok(Receiver {
-                target: Some(target.ok_or(ReceiverError::NoTarget)?.clone()),
+                target: Some(target.ok_or(ReceiverError::NoTarget)?),
                 opaque_data: String::new(),
             });
         }
@@ -110,7 +110,7 @@ impl Notifier {
         })
     }
 
-    fn open_target(&self, name: &str, account: &str) -> Option<&Target> {
+    fn open_target(&self, name: &str, account: &str) -> Option<Target> {
         let target = self.config.targets.get(name)?;
         let is_open = target.is_open_to(Some(account))
             || (account == DEFAULT_ACCOUNT && target.is_open_to(None));

@@ -35,7 +35,7 @@ use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Backoff, Metrics, Mutex, Tasks, millis};
 use cairn_types::id::{GroupId, NodeId};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use crate::node::Node;
 use crate::service::{BackupStatus, members};
@@ -73,10 +73,17 @@ pub struct BackupConfig {
     pub interval: Duration,
     /// Time between two snapshots.
     pub snapshot_interval: Duration,
-    /// Age at which a snapshot is deleted, if a newer one is verified.
-    pub retention: Duration,
     /// Size of the replaced shards that are kept for the backup, above which no more blobs are replaced.
     pub max_held_bytes: u64,
+    /// Source of the values that can change while the node runs.
+    pub policy: watch::Receiver<BackupPolicy>,
+}
+
+/// Part of the backup's configuration that follows the store's settings.
+#[derive(Debug, Clone, Copy)]
+pub struct BackupPolicy {
+    /// Age at which a snapshot is deleted, if a newer one is verified.
+    pub retention: Duration,
     /// Whether the gauges of the backup's times show this backup, and not one that builds on it.
     pub exports_times: bool,
 }
@@ -288,7 +295,7 @@ impl Backup {
         let export = |name, old_ms, new_ms: u64| {
             let gauge = self.metrics.gauge(name, &[]);
             // Replicas in one process share the gauges, and those that do not write must leave them alone.
-            if self.config.exports_times && (old_ms > 0 || new_ms > 0) {
+            if self.config.policy.borrow().exports_times && (old_ms > 0 || new_ms > 0) {
                 gauge.set(gauge_value(new_ms / 1000));
             }
         };

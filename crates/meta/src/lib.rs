@@ -115,8 +115,8 @@ mod watermark;
 
 pub use assumed_voters::AssumedVoters;
 pub use backup::{
-    BackupConfig, BackupError, BackupStore, DiskUpkeep, FileVersion, FileVersions, FrozenMetadata,
-    LockSupport, UpkeepReport, VersionLock, VersionedFile,
+    BackupConfig, BackupError, BackupPolicy, BackupStore, DiskUpkeep, FileVersion, FileVersions,
+    FrozenMetadata, LockSupport, UpkeepReport, VersionLock, VersionedFile,
 };
 pub use config::{Dial, MeasureMemory, MetaConfig};
 pub use damage::{recorded_damage, set_aside};

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_runtime::RwLock;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::replication::Configuration;
@@ -31,9 +32,9 @@ pub struct Remote {
     pub sse_s3: Option<bool>,
 }
 
-/// Configured servers by name. Clones share their connections.
+/// Configured servers by name. Clones share the set and its connections.
 #[derive(Debug, Clone, Default)]
-pub struct Remotes(Arc<BTreeMap<String, Remote>>);
+pub struct Remotes(Arc<RwLock<BTreeMap<String, Remote>>>);
 
 /// Bucket that receives replicas. Its text, `BUCKET` or `REMOTE/BUCKET`, is the name of its consumer.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,7 +79,7 @@ impl Destination {
             let remote = services
                 .remotes
                 .permitted(name, owner, *owner == services.root_owner);
-            return Ok(remote?.client.clone());
+            return Ok(remote?.client);
         }
         let client = Arc::clone(&services.rights).client(sender.clone());
         Ok(client.for_background_work())
@@ -97,7 +98,12 @@ impl std::fmt::Display for Destination {
 impl Remotes {
     /// Creates the set. Sends no request.
     pub fn new(remotes: BTreeMap<String, Remote>) -> Self {
-        Self(Arc::new(remotes))
+        Self(Arc::new(RwLock::new(remotes)))
+    }
+
+    /// Gives this value and its clones other servers. Running copies end with their former one.
+    pub fn replace(&self, remotes: BTreeMap<String, Remote>) {
+        *self.0.write() = remotes;
     }
 
     /// Checks a configuration, and returns a subscription for each destination of its enabled rules. The caller
@@ -136,11 +142,11 @@ impl Remotes {
 
     /// Returns [`Remote::sse_s3`] for a destination.
     pub(crate) fn sse_s3(&self, destination: &Destination) -> Option<bool> {
-        self.0.get(destination.remote.as_ref()?)?.sse_s3
+        self.0.read().get(destination.remote.as_ref()?)?.sse_s3
     }
 
     /// Returns a remote that `owner` may use. The error does not reveal whether the name exists.
-    fn permitted(&self, name: &str, owner: &str, is_root: bool) -> Result<&Remote, CopyError> {
+    fn permitted(&self, name: &str, owner: &str, is_root: bool) -> Result<Remote, CopyError> {
         let is_listed = |remote: &&Remote| {
             is_root
                 || remote
@@ -148,13 +154,14 @@ impl Remotes {
                     .iter()
                     .any(|listed| listed == "*" || listed == owner)
         };
-        self.0.get(name).filter(is_listed).ok_or_else(|| {
+        let remote = self.0.read().get(name).filter(is_listed).cloned();
+        remote.ok_or_else(|| {
             CopyError::Unavailable(format!("[replication.remotes.{name}] is not configured, or its owners do not include the bucket's owner"))
         })
     }
 }
 
-async fn check(remote: &Remote, destination: &Destination, has_lock: bool) -> Result<(), S3Error> {
+async fn check(remote: Remote, destination: &Destination, has_lock: bool) -> Result<(), S3Error> {
     let probe = Capabilities::probe(&remote.client, &destination.bucket, has_lock);
     match tokio::time::timeout(CHECK_TIMEOUT, probe).await {
         Ok(Err(error @ CopyError::Refused(_))) => Err(unusable(destination, &error)),

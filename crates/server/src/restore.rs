@@ -49,7 +49,7 @@ pub(super) fn everything(arguments: &FullRestoreArguments) -> Result<()> {
     config.check_role(Role::Meta)?;
     let keys = existing_keys(&config, &environment, &[])?;
     let point = arguments.point.as_deref();
-    let source = restore::source(&config.backup, keys.as_ref(), point, restore::print)?;
+    let source = restore::source(&config, keys.as_ref(), point, restore::print)?;
     cairn_startup::system::open_files::raise();
     let node = &config.node;
     let target = new_target(&config.meta.directory, node.name.clone(), node.advertised());

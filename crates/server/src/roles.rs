@@ -33,6 +33,7 @@ use cairn_request_log::AuditLog;
 use cairn_rpc::identity::CallerIdentity;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{Metrics, Mutex, SharedClock, SystemClock, Tasks};
+use cairn_settings::Keeper;
 use cairn_startup::clients::Clients;
 use cairn_startup::clients::remotes::Remotes;
 use cairn_startup::context::ProcessContext;
@@ -274,7 +275,13 @@ impl Process {
     }
 
     /// Starts the monitor, and creates the admin API.
-    fn start_admin(&self, role: Role, services: &Services, tasks: &Tasks) -> Admin {
+    fn start_admin(
+        &self,
+        role: Role,
+        services: &Services,
+        settings: Arc<Keeper>,
+        tasks: &Tasks,
+    ) -> Admin {
         let config = &self.config;
         let clients = &services.clients;
         let process = MonitoredProcess::new(role, config);
@@ -288,7 +295,7 @@ impl Process {
         let monitor = monitor.with_self_checks(self.checks.clone());
         process.start_monitor(monitor.clone(), clients, &self.secrets, tasks);
         services.keep_vault_token(&monitor, tasks);
-        services.admin(config, monitor)
+        services.admin(config, monitor, settings)
     }
 
     /// Returns the address of the console for the registration of this node.

@@ -5,7 +5,7 @@ mod storage;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
-use cairn_admin::Admin;
+use cairn_admin::{Admin, PlaceChecker};
 use cairn_backup::histories;
 use cairn_backup::schedule::LocalMetadata;
 use cairn_census::history::Cause;
@@ -17,6 +17,7 @@ use cairn_federation::Federation;
 use cairn_master_key::secret_counts;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_runtime::Tasks;
+use cairn_settings::ProcessKind;
 use cairn_startup::backup::BackupParts;
 use cairn_startup::clients::Clients;
 use cairn_startup::clients::remotes::Remotes;
@@ -25,6 +26,7 @@ use cairn_startup::keys::master_key::{Secrets, remedy_for_key_file};
 use cairn_startup::monitoring::SINGLE_SERVER;
 use cairn_startup::services::Services;
 use cairn_startup::settings;
+use cairn_startup::store_settings;
 use cairn_startup::system::shutdown;
 use cairn_status::inspect::SelfChecks;
 use cairn_storage::{Compute, Repair};
@@ -160,18 +162,25 @@ impl Roles {
         if replaces_lost {
             clients.renew_lost_keys(&services.keys, secrets).await;
         }
-        let mut admin = services.admin(config, monitor.with_self_checks(checks));
-        let places = remotes.places.clone();
-        places.connect(&clients.meta, &clients.topology);
-        admin.place_checker = Some(Arc::new(move || {
-            let places = places.clone();
-            Box::pin(async move { places.check().await })
-        }));
+        let keeper = services.settings_keeper(config, remotes, ProcessKind::Server);
+        let mut admin = services.admin(config, monitor.with_self_checks(checks), keeper);
+        admin.place_checker = Some(self.place_checker(remotes));
         Ok((services, admin))
     }
 
-    /// Begins a new history if one is due. Then loads the access keys, and starts the tasks that keep them and the master
-    /// keys up to date and that back up and monitor the cluster.
+    /// Returns the function that checks the present places of `remotes`.
+    pub(crate) fn place_checker(&self, remotes: &Remotes) -> PlaceChecker {
+        let remotes = remotes.clone();
+        let clients = self.clients.clone();
+        Arc::new(move || {
+            let places = remotes.places();
+            places.connect(&clients.meta, &clients.topology);
+            Box::pin(async move { places.check().await })
+        })
+    }
+
+    /// Begins a new history if one is due. Then loads the access keys and the store's settings, and starts the tasks that
+    /// keep them and the master keys up to date and that back up and monitor the cluster.
     pub(crate) async fn start_watching(
         &mut self,
         services: &Services,
@@ -192,6 +201,8 @@ impl Roles {
         let identities = &services.identities;
         identities.latest().await.context("read the access keys")?;
         identities.watch(tasks);
+        store_settings::follow(&admin.settings, tasks).await;
+        self.supervisor.replicas.settings().connect(&admin.settings);
         if let Some(loaded) = &secrets.master_key {
             let meta = clients.meta.clone();
             let checks = admin.monitor.self_checks();
@@ -214,9 +225,9 @@ impl Roles {
     pub(crate) fn start_workers(
         &self,
         config: &Config,
-        secrets: &Secrets,
         remotes: &Remotes,
         services: &Services,
+        admin: &Admin,
     ) {
         let all = Arc::new(|_| true);
         let tasks = &self.client_tasks;
@@ -228,15 +239,20 @@ impl Roles {
             tasks,
         );
         let running = self.supervisor.running.subscribe();
+        let replicas = &self.supervisor.replicas;
+        let engine = self.engine.clone();
         let parts = BackupParts {
-            config,
-            secrets,
-            remotes,
-            services,
-            engine: self.engine.clone(),
-            local: LocalMetadata::Server(Box::new(move || running.borrow().local_nodes())),
+            services: services.clone(),
+            settings: Arc::clone(&admin.settings),
+            service: Arc::clone(replicas.full_backup()),
+            metadata: Arc::clone(replicas.metadata_backup()),
+            engine: Box::new(move |_| Ok(engine.clone())),
+            local: Box::new(move || {
+                let running = running.clone();
+                LocalMetadata::Server(Box::new(move || running.borrow().local_nodes()))
+            }),
         };
-        parts.start(self.supervisor.replicas.full_backup(), tasks);
+        parts.start(remotes, tasks);
     }
 
     /// Starts the alerts. Call it after the check for other copies, which may make the store quiet.

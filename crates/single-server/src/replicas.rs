@@ -31,6 +31,7 @@ use cairn_rpc::in_process::InProcess;
 use cairn_runtime::{Tasks, random, threads};
 use cairn_startup::alerts::AlertService;
 use cairn_startup::clients::Clients;
+use cairn_startup::store_settings::SettingsService;
 use cairn_types::id::{ClusterId, NodeId};
 use futures::future::join_all;
 
@@ -117,13 +118,23 @@ impl Replicas {
     }
 
     /// Returns the backup of everything, whose calls all replicas accept.
-    pub(crate) fn full_backup(&self) -> &BackupService {
+    pub(crate) fn full_backup(&self) -> &Arc<BackupService> {
         &self.opener.full_backup
     }
 
     /// Returns the alerts, as all replicas serve them.
-    pub(crate) fn alerts(&self) -> &AlertService {
+    pub(crate) fn alerts(&self) -> &Arc<AlertService> {
         &self.opener.alerts
+    }
+
+    /// Returns the backup of the metadata.
+    pub(crate) const fn metadata_backup(&self) -> &Arc<MetadataBackup> {
+        &self.backup
+    }
+
+    /// Returns the store's settings, as all replicas show them.
+    pub(crate) fn settings(&self) -> &SettingsService {
+        &self.opener.settings
     }
 
     /// Returns the running replicas, for the backup of everything.

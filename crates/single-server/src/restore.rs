@@ -46,7 +46,7 @@ pub fn run(
     let root = RootKeys::of_dev(&config, &Environment::default(), &Aliases::default())?;
     let secrets = Secrets::configured(root, &config, environment)?;
     let point = arguments.point.as_deref();
-    let source = restore::source(&config.backup, secrets.ring(), point, restore::print)?;
+    let source = restore::source(&config, secrets.ring(), point, restore::print)?;
     cairn_startup::system::open_files::raise();
     let runtime = config.node.runtime().context("start the runtime")?;
     let restored = runtime.block_on(Box::pin(async {
@@ -79,7 +79,7 @@ pub(crate) async fn instead_of_new_store(
         return Ok(());
     }
     let restoring = async {
-        let source = restore::source(&config.backup, secrets.ring(), Some(point), restore::log)?;
+        let source = restore::source(config, secrets.ring(), Some(point), restore::log)?;
         cairn_startup::system::open_files::raise();
         let config = for_restore(config.clone())?;
         into_directories(&config, secrets, &source, tasks.child()).await

@@ -331,13 +331,13 @@ async fn start(
             .await?;
         if plan.config.mode().checks_for_other_stores() {
             // A store that another copy has replaced is quiet before it expires or sends anything.
-            plan.remotes.places.check().await;
+            roles.place_checker(&plan.remotes)().await;
             if let Err(error) = Box::pin(empty_store::warn(plan, &roles, is_new)).await {
                 tracing::debug!(%error, "failed to check whether the store is a mistaken one");
             }
         }
         check_key_owners(&services, &plan.config, &roles.consumer_tasks);
-        roles.start_workers(&plan.config, &plan.secrets, &plan.remotes, &services);
+        roles.start_workers(&plan.config, &plan.remotes, &services, &admin);
         roles.start_alerts(&plan.config, &plan.remotes, &admin);
         anyhow::Ok((services, admin))
     };

@@ -1,11 +1,11 @@
 //! Start of the alerts, on a single server and on each metadata node.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use cairn_cluster_client::meta::HostedKind;
 use cairn_config::Config;
 use cairn_meta::{HostedService, Meta};
-use cairn_runtime::Tasks;
+use cairn_runtime::{Mutex, Tasks};
 use cairn_status::alerts::Alerter;
 use cairn_status::monitor::Monitor;
 use futures::future::BoxFuture;
@@ -15,7 +15,7 @@ use crate::clients::remotes::Remotes;
 
 /// Alerts of one process, as its metadata nodes see them. The nodes open before the alerts can start.
 #[derive(Default)]
-pub struct AlertService(OnceLock<Arc<Alerter>>);
+pub struct AlertService(Mutex<Option<Arc<Alerter>>>);
 
 impl AlertService {
     /// Serves the calls that reach a metadata node, for as long as this value exists.
@@ -23,8 +23,14 @@ impl AlertService {
         meta.host(HostedKind::Alerts, Arc::<Self>::downgrade(self));
     }
 
-    /// Starts to follow the checks of `monitor`. Later calls have no effect.
-    pub fn start(&self, config: &Config, remotes: &Remotes, monitor: &Monitor, tasks: &Tasks) {
+    /// Starts to follow the checks of `monitor`. New channels get a new sender.
+    pub fn start(
+        self: &Arc<Self>,
+        config: &Config,
+        remotes: &Remotes,
+        monitor: &Monitor,
+        tasks: &Tasks,
+    ) {
         if config.has_alerts() && !config.mode().sends_alerts() {
             tracing::warn!("ignored the settings in [alerts], because `cairn dev` sends no alerts");
         }
@@ -33,21 +39,32 @@ impl AlertService {
             Some(_) => config.state_directory(),
             None => Some(config.meta.directory.clone()),
         };
-        let channels = remotes.alerts.clone();
-        self.0
-            .get_or_init(|| Alerter::start(monitor.clone(), channels, directory.as_deref(), tasks));
+        let service = Arc::clone(self);
+        let monitor = monitor.clone();
+        remotes.alerts.run(tasks, move |channels, tasks| {
+            let alerter = Alerter::start(
+                monitor.clone(),
+                channels.clone(),
+                directory.as_deref(),
+                tasks,
+            );
+            *service.0.lock() = Some(alerter);
+        });
+    }
+
+    fn alerter(&self) -> Option<Arc<Alerter>> {
+        self.0.lock().clone()
     }
 }
 
 impl HostedService for AlertService {
     fn view(&self) -> Bytes {
-        self.0
-            .get()
-            .map(|alerter| alerter.view())
-            .unwrap_or_default()
+        let alerter = self.alerter();
+        alerter.map(|alerter| alerter.view()).unwrap_or_default()
     }
 
     fn call(&self, request: Bytes) -> BoxFuture<'_, Bytes> {
-        Alerter::serve(self.0.get().map(Arc::as_ref), request)
+        let alerter = self.alerter();
+        Box::pin(async move { Alerter::serve(alerter.as_deref(), request).await })
     }
 }

@@ -1,85 +1,119 @@
 //! Start of the backup of everything, on a single server and on each metadata node.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::{Result, ensure};
+use cairn_backup::histories::BackupContents;
+use cairn_backup::metadata::MetadataBackup;
 use cairn_backup::points::SourceStore;
 use cairn_backup::schedule::{LocalMetadata, ScheduleParts, ScheduleSettings};
 use cairn_backup::service::BackupService;
 use cairn_config::Config;
 use cairn_engine::Engine;
 use cairn_runtime::Tasks;
+use cairn_settings::Keeper;
+use cairn_types::mode::Mode;
 
-use crate::clients::remotes::Remotes;
-use crate::keys::master_key::Secrets;
+use crate::clients::remotes::{Places, Remotes};
 use crate::services::Services;
+use crate::settings::backup::metadata_policy;
+
+/// Function that returns the engine through which the blobs are read. It may spawn tasks in its argument.
+pub type EngineSource = Box<dyn Fn(&Tasks) -> Result<Engine> + Send + Sync>;
 
 /// Parts of a process that its backup of everything uses.
-pub struct BackupParts<'a> {
-    /// Settings of the process.
-    pub config: &'a Config,
-    /// Source of the master keys.
-    pub secrets: &'a Secrets,
-    /// Source of the backup's place.
-    pub remotes: &'a Remotes,
-    /// Clients and services of the process.
-    pub services: &'a Services,
-    /// Engine through which the blobs are read.
-    pub engine: Engine,
-    /// Metadata nodes of the process.
-    pub local: LocalMetadata,
+pub struct BackupParts {
+    /// Clients, services and master keys of the process.
+    pub services: Services,
+    /// Settings that the store keeps.
+    pub settings: Arc<Keeper>,
+    /// Receiver of the calls about the backup.
+    pub service: Arc<BackupService>,
+    /// Backup of the metadata, which shares the retention and the gauges.
+    pub metadata: Arc<MetadataBackup>,
+    /// Source of the engine, which is called only if there is a place.
+    pub engine: EngineSource,
+    /// Function that returns the metadata nodes of the process.
+    pub local: Box<dyn Fn() -> LocalMetadata + Send + Sync>,
 }
 
-impl BackupParts<'_> {
-    /// Starts the schedule of `service` in `tasks`. Does nothing without a place or a master key.
-    pub fn start(self, service: &BackupService, tasks: &Tasks) {
-        let Some(keys) = self.secrets.ring() else {
-            return;
+impl BackupParts {
+    /// Starts the schedule in `tasks` whenever the settings have a place, and the process has a master key.
+    pub fn start(self, remotes: &Remotes, tasks: &Tasks) {
+        remotes.places.run(tasks, move |places, tasks| {
+            if let Err(error) = self.start_schedule(places, tasks) {
+                tracing::error!(%error, "failed to start the backup");
+            }
+        });
+    }
+
+    fn start_schedule(&self, places: &Places, tasks: &Tasks) -> Result<()> {
+        let config = &places.backup_config;
+        let section = &config.backup;
+        self.metadata.set_policy(metadata_policy(section));
+        self.service
+            .set_destination(match places.settings.backup_contents {
+                BackupContents::Everything => section.place(),
+                BackupContents::Metadata => "",
+            });
+        let master_keys = self.services.master_keys.as_ref();
+        let Some(keys) = master_keys.filter(|_| self.service.has_destination()) else {
+            return Ok(());
         };
-        let section = &self.config.backup;
         let clients = &self.services.clients;
         let settings = ScheduleSettings {
             interval: section.full_interval.get(),
             retention: section.retention.get(),
-            verify_period: self.config.backup_verify_period(),
+            verify_period: config.backup_verify_period(),
             is_named_by_url: !section.url.is_empty(),
         };
+        let keeper = Arc::clone(&self.settings);
         let parts = ScheduleParts {
             origin: SourceStore {
-                engine: self.engine,
+                engine: (self.engine)(tasks)?,
                 meta: clients.meta.clone(),
                 topology: clients.topology.clone(),
             },
-            local: self.local,
-            keys: keys.clone(),
+            local: (self.local)(),
+            keys: keys.ring.clone(),
             identities: self.services.identities.clone(),
             shards: clients.shards.clone(),
+            may_delete: Arc::new(move || {
+                let keeper = Arc::clone(&keeper);
+                Box::pin(async move { keeper.may_delete_backups().await })
+            }),
             metrics: clients.context.metrics.clone(),
             tasks: tasks.clone(),
         };
-        service.start(&self.remotes.places, settings, parts);
+        self.service.start(&places.shared, settings, parts);
+        Ok(())
     }
 }
 
-/// Checks that a metadata node can use `backup.destination`, if that is set.
+/// Checks that a process with metadata can use `backup.destination`, if that is set.
 ///
 /// # Errors
-/// When the node has no master key, or the destination is inside the cluster's own directories.
-pub fn check_node(config: &Config, secrets: &Secrets) -> Result<()> {
+/// When the process has no master key, or the destination is inside the store's own directories.
+pub fn check_node(config: &Config, has_master_key: bool) -> Result<()> {
     let destination = &config.backup.destination;
     if destination.is_empty() {
         return Ok(());
     }
     ensure!(
-        secrets.ring().is_some(),
+        has_master_key,
         "backup.destination needs the master key, which encrypts the backup: set cluster.master_key_file"
     );
-    for own in config
+    let of_node = config
         .storage
         .directories
         .iter()
-        .chain([&config.meta.directory])
-    {
+        .chain([&config.meta.directory]);
+    let of_server = config
+        .data_directories()
+        .iter()
+        .filter(|_| config.mode() != Mode::Cluster);
+    for own in of_node.chain(of_server) {
         ensure!(
             !(own.is_absolute() && Path::new(destination).starts_with(own)),
             "backup.destination is inside {}, so the backup would be lost with the store: name a place outside it",

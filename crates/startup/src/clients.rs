@@ -2,6 +2,7 @@
 //! servers outside the cluster.
 
 pub mod attempts;
+mod live;
 pub mod remotes;
 
 use std::sync::Arc;

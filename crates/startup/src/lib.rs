@@ -16,6 +16,7 @@
 //! - `nodes` registers nodes and their disks in the root group.
 //! - `services` creates the services that gateway and admin API share, and decides for
 //!   `cairn admin explain`.
+//! - `store_settings` passes the settings that the store keeps to the running parts, and tries new ones.
 //! - `gateway` starts the S3 gateway, with websites, web pages and the consumers of feeds.
 //! - `workers` starts the background workers.
 //! - `backup` starts the backup of everything.
@@ -36,5 +37,6 @@ pub mod nodes;
 pub mod restore;
 pub mod services;
 pub mod settings;
+pub mod store_settings;
 pub mod system;
 pub mod workers;

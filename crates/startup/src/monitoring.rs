@@ -82,7 +82,7 @@ impl<'a> MonitoredProcess<'a> {
         let audit_config = AuditConfig {
             file: Some(section.file.clone()).filter(|file| !file.as_os_str().is_empty()),
             stdout: section.stdout,
-            target: remotes.targets.get(&section.target).cloned(),
+            target: remotes.targets.get(&section.target),
             node: self.name.to_owned(),
         };
         let log = AuditLog::start(audit_config, &context.metrics, &tasks)

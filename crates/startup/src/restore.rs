@@ -5,7 +5,8 @@ use std::io::{self, Write};
 use anyhow::{Context, Result};
 use cairn_backup::points::PointListing;
 use cairn_backup::restore::{RestoreJob, RestoreSource, last_restore};
-use cairn_config::{BackupSection, Config};
+use cairn_config::Config;
+use cairn_config::store_wide::RETENTION;
 use cairn_crypto::KeyRing;
 use cairn_engine::{Dependencies, Engine};
 use cairn_runtime::{Metrics, Tasks, process};
@@ -22,11 +23,12 @@ const LATEST: &str = "latest";
 /// # Errors
 /// When there is no place or no master key, or a setting is invalid.
 pub fn source(
-    section: &BackupSection,
+    config: &Config,
     keys: Option<&KeyRing>,
     point: Option<&str>,
     show: fn(&str),
 ) -> Result<RestoreSource> {
+    let section = &config.backup;
     let keys = keys.context(
         "the backup is encrypted: name your copy of the master key with --master-key-file or cluster.master_key_file",
     )?;
@@ -38,7 +40,7 @@ pub fn source(
         place: section.place().to_owned(),
         keys: keys.clone(),
         point: point.filter(|name| *name != LATEST).map(str::to_owned),
-        retention: section.retention.get(),
+        pinned_retention: config.is_set(RETENTION).then(|| section.retention.get()),
         show,
     })
 }

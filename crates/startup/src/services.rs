@@ -20,6 +20,7 @@ use cairn_master_key::MasterKeys;
 use cairn_policy::{Credential, Identity};
 use cairn_runtime::Tasks;
 use cairn_s3::dialect::Dialect;
+use cairn_settings::Keeper;
 use cairn_status::monitor::Monitor;
 use cairn_types::account::CanonicalId;
 use cairn_types::id::ClusterId;
@@ -33,6 +34,7 @@ use crate::keys::master_key::Secrets;
 use crate::settings;
 
 /// Clients of the other roles, and the identities and keys of the cluster.
+#[derive(Clone)]
 pub struct Services {
     /// Clients on which the services are built.
     pub clients: Clients,
@@ -112,7 +114,7 @@ impl Services {
     }
 
     /// Creates the admin API, without the commands that need a gateway.
-    pub fn admin(&self, config: &Config, monitor: Monitor) -> Admin {
+    pub fn admin(&self, config: &Config, monitor: Monitor, settings: Arc<Keeper>) -> Admin {
         let Self {
             clients,
             identities,
@@ -155,6 +157,7 @@ impl Services {
             keys: self.keys.clone(),
             master_keys: self.master_keys.clone(),
             master_key_saver: self.master_key_saver.clone(),
+            settings,
             place_checker: None,
             outbound: None,
         }

@@ -14,7 +14,7 @@ use cairn_workers::{
 };
 
 use crate::clients::Clients;
-use crate::clients::remotes::Remotes;
+use crate::clients::remotes::{Places, Remotes};
 
 /// Memory for the few blobs that a metadata node re-encodes or transfers at a time.
 const BUDGET_BYTES: u64 = 128 * 1024 * 1024;
@@ -32,9 +32,6 @@ impl Clients {
         is_responsible: IsResponsible,
         tasks: &Tasks,
     ) {
-        remotes
-            .places
-            .keep(&self.meta, &self.topology, &is_responsible, tasks);
         let converter = Converter {
             is_responsible: Arc::clone(&is_responsible),
             recoder: recoder.clone(),
@@ -44,7 +41,7 @@ impl Clients {
             metrics: self.context.metrics.clone(),
         };
         tasks.spawn_essential("convert", converter.run());
-        self.start_lifecycle(config, recoder, remotes, Arc::clone(&is_responsible), tasks);
+        self.follow_places(config, recoder, remotes, Arc::clone(&is_responsible), tasks);
         let section = &config.workers;
         let workers_config = WorkersConfig {
             reclaim_interval: Duration::from_millis(section.reclaim_interval_ms),
@@ -84,9 +81,8 @@ impl Clients {
         tasks.spawn_essential("coordinator", coordinator.run());
     }
 
-    /// Starts the worker for lifecycle rules, and the removal of unreferenced copies from the cold tiers. Both
-    /// work on the data groups that this process is responsible for.
-    fn start_lifecycle(
+    /// Starts the work that depends on the backup's place and on the cold tiers, and restarts it when they change.
+    fn follow_places(
         &self,
         config: &Config,
         recoder: Recoder,
@@ -99,12 +95,36 @@ impl Clients {
             let day = day.duration();
             tracing::info!(?day, "lifecycle.day is set for tests: objects expire early");
         }
+        let clients = self.clone();
+        remotes.places.run(tasks, move |places, tasks| {
+            let shared = &places.shared;
+            shared.keep(&clients.meta, &clients.topology, &is_responsible, tasks);
+            clients.start_lifecycle(
+                day,
+                recoder.clone(),
+                places,
+                Arc::clone(&is_responsible),
+                tasks,
+            );
+        });
+    }
+
+    /// Starts the worker for lifecycle rules, and the removal of unreferenced copies from the cold tiers. Both
+    /// work on the data groups that this process is responsible for.
+    fn start_lifecycle(
+        &self,
+        day: Day,
+        recoder: Recoder,
+        places: &Places,
+        is_responsible: IsResponsible,
+        tasks: &Tasks,
+    ) {
         let transfers = Transfers::new(
             recoder,
             self.meta.clone(),
             self.topology.clone(),
-            remotes.tiers.clone(),
-            remotes.places.tier_guard(),
+            places.tiers.clone(),
+            places.shared.tier_guard(),
             self.context.metrics.clone(),
         );
         let sweeping = transfers

@@ -209,15 +209,11 @@ impl Alerter {
 
     fn lack_of_channels(&self) -> &'static str {
         let server = self.monitor.server();
-        match server.map(|server| server.borrow().mode.sends_alerts()) {
-            Some(true) => {
-                "no channel is set: set alerts.smtp_url and alerts.mail_to, or a webhook, and restart the server"
-            }
-            Some(false) => "`cairn dev` sends no alerts: use `cairn serve`",
-            None => {
-                "no channel is set on the leader of group 0: give all metadata nodes alerts.smtp_url and \
-                 alerts.mail_to, or a webhook, and restart them one at a time"
-            }
+        if server.is_none_or(|server| server.borrow().mode.sends_alerts()) {
+            "no channel is set: run `cairn admin config set` with alerts.smtp_url and alerts.mail_to, or with \
+             alerts.webhooks.NAME.url"
+        } else {
+            "`cairn dev` sends no alerts: use `cairn serve`"
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! [`Inspector`] first takes a `survey` of all groups and nodes, and then adds what the coordinator has recorded.
 //! Both steps call checks, which are grouped by subject: `alerts`, `backup`, `buckets`, `disks`, `feeds`, `keys`,
-//! `metadata`, `processes`, `redundancy` and `writes`. `unchecked` reports the parts that could not be collected.
+//! `metadata`, `processes`, `redundancy`, `settings` and `writes`. `unchecked` reports the parts that could not be collected.
 //!
 //! A new finding needs a check in the module of its subject, a row of `FindingKind`, one in the table of
 //! `cairn_admin_api::status::advice`, and one in `docs/operate/monitoring.md`.
@@ -17,6 +17,7 @@ mod memo;
 pub mod metadata;
 pub mod processes;
 pub mod redundancy;
+mod settings;
 mod survey;
 mod unchecked;
 pub mod writes;
@@ -217,11 +218,15 @@ impl Inspector {
             || (self.keys.role() == NodeRole::Meta && leader == Some(&self.own.name))
     }
 
-    /// Returns the reports of the running metadata nodes; none if no node responds.
+    /// Returns the reports of the running metadata nodes, with the tiers that they use now; none if no node responds.
     pub fn meta_reports(&self) -> BoxFuture<'_, Vec<ProcessReport>> {
         Box::pin(async move {
-            let list = self.list_processes(&self.topology.current()).await;
-            self.reports_of(list.as_ref(), Role::Meta)
+            let layout = self.topology.current();
+            let (list, metadata) = futures::join!(
+                self.list_processes(&layout),
+                query_meta_nodes(&self.meta, &layout)
+            );
+            settings::with_present_tiers(self.reports_of(list.as_ref(), Role::Meta), &metadata)
         })
     }
 

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cairn_config::event_target::{SettingError, TargetSettings};
-use cairn_runtime::SharedClock;
+use cairn_runtime::{RwLock, SharedClock};
 
 use crate::Target;
 
-/// All targets in the configuration of a process. Clones share their connections.
+/// All targets in the configuration of a process. Clones share the set and its connections.
 #[derive(Debug, Clone, Default)]
-pub struct Targets(Arc<BTreeMap<String, Target>>);
+pub struct Targets(Arc<RwLock<BTreeMap<String, Target>>>);
 
 /// Setting of a target that is invalid, or names an unusable file.
 #[derive(Debug, thiserror::Error)]
@@ -40,17 +40,23 @@ impl Targets {
             })?;
             targets.insert(normalize(name), target);
         }
-        Ok(Self(Arc::new(targets)))
+        Ok(Self(Arc::new(RwLock::new(targets))))
     }
 
     /// Finds a target, also by the spelling of its name in a variable, which MinIO's ARNs have.
-    pub fn get(&self, name: &str) -> Option<&Target> {
-        self.0.get(&normalize(name))
+    pub fn get(&self, name: &str) -> Option<Target> {
+        self.0.read().get(&normalize(name)).cloned()
     }
 
     /// Returns the targets in the order of their names.
-    pub fn iter(&self) -> impl Iterator<Item = &Target> {
-        self.0.values()
+    pub fn list(&self) -> Vec<Target> {
+        self.0.read().values().cloned().collect()
+    }
+
+    /// Gives this value and its clones the targets of `newer`. Running deliveries end with their former target.
+    pub fn replace(&self, newer: &Self) {
+        let targets = newer.0.read().clone();
+        *self.0.write() = targets;
     }
 }
 

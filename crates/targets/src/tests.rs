@@ -32,7 +32,7 @@ pub(crate) fn settings(typed: &str) -> TargetSettings {
 pub(crate) fn open(typed: &str) -> Result<Target, OpenError> {
     let all = [("my-hook".to_owned(), settings(typed))].into();
     let targets = Targets::new(&all, &SystemClock::shared())?;
-    Ok(targets.get("MY_HOOK").unwrap().clone())
+    Ok(targets.get("MY_HOOK").unwrap())
 }
 
 fn message(key: &str, body: &str) -> Message {

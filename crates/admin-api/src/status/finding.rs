@@ -152,7 +152,7 @@ kinds! {
     MetadataDamaged = "metadata-damaged", PROBLEM;
     /// The backup lacks changes that it should have by now.
     BackupStale = "backup-stale", PROBLEM;
-    /// Not every metadata node could write the backup of everything.
+    /// The metadata nodes differ in their settings for the backup, or not all could write it.
     BackupMisconfigured = "backup-misconfigured", PROBLEM;
     /// The backup's place or a cold tier lacks the mark that the store has left there.
     PlaceMissing = "place-missing", PROBLEM;
@@ -251,7 +251,7 @@ kinds! {
     VaultTokenExpiring = "vault-token-expiring", WARNING;
     /// The gateways differ in their master keys or in `encryption.enabled`.
     EncryptionDiffers = "encryption-differs", WARNING;
-    /// A storage class is mapped to a tier that a metadata node lacks.
+    /// The metadata nodes differ in their tiers, or one lacks the tier of a storage class.
     TierMissing = "tier-missing", WARNING;
     /// A target, a destination or a log bucket does not accept its entries.
     ConsumerFailing = "consumer-failing", WARNING;

@@ -42,14 +42,15 @@ impl From<&cairn_targets::Target> for Target {
 }
 
 pub(crate) fn targets(admin: &Admin) -> Result<Vec<Target>, ChangeError> {
-    Ok(admin.outbound()?.targets.iter().map(Target::from).collect())
+    let targets = admin.outbound()?.targets.list();
+    Ok(targets.iter().map(Target::from).collect())
 }
 
 pub(crate) async fn test(admin: &Admin, request: TargetName) -> Result<Target, ChangeError> {
     let targets = &admin.outbound()?.targets;
     let name = request.name;
     let found = targets.get(&cairn_events::target_name(&name));
-    let target = found.ok_or_else(|| {
+    let target = &found.ok_or_else(|| {
         ChangeError::NoSuch(format!(
             "this gateway has no target {name:?}: `cairn admin events status` lists its targets"
         ))

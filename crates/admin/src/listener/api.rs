@@ -25,9 +25,10 @@ use crate::commands::feeds::{self, cursor, limits};
 use crate::commands::keys::{self, reseal};
 use crate::commands::{
     Admin, access, accounts, activity, add_groups, alerting, backup, bucket_deletion, clock,
-    convert, disks, drain, events, explain, history, iam, import, links, log_level, move_group,
-    orphan_collector, partial_restore, placement, quotas, rebalance, removal, repair, replication,
-    requests, restore, rewind, scrub, storage_classes, top, upgrade_without, usage, website,
+    config, convert, disks, drain, events, explain, history, iam, import, links, log_level,
+    move_group, orphan_collector, partial_restore, placement, quotas, rebalance, removal, repair,
+    replication, requests, restore, rewind, scrub, storage_classes, top, upgrade_without, usage,
+    website,
 };
 use crate::manage::ChangeResult;
 
@@ -207,6 +208,8 @@ endpoints! {
         Clock = clock::PATH => clock::show(admin),
         ClusterKeys = keys::LIST_PATH => keys::list(admin),
         Collector = orphan_collector::PATH => orphan_collector::show(admin),
+        Config = config::PATH => config::show(admin),
+        OwnConfig = config::PROCESS_PATH => async { Ok::<_, ChangeError>(config::own(admin)) },
         Conversions = convert::LIST_PATH => convert::list(admin),
         PlacementGroups = placement::PATH => placement::list(admin),
         Restore = restore::PATH => restore::show(admin),
@@ -247,6 +250,7 @@ endpoints! {
         SwitchCollector = orphan_collector::SWITCH_PATH => orphan_collector::switch(admin, read(body)?),
         Promote = history::PROMOTE_PATH => history::promote(admin, read(body)?),
         AcceptPlace = history::ACCEPT_PLACE_PATH => history::accept_place(admin, read(body)?),
+        ChangeConfig = config::CHANGE_PATH => config::change(admin, config::read_change(body)?),
         ConfirmClock = clock::CONFIRM_PATH => clock::confirm(admin, read(body)?),
         CensusStep = census::STEP_PATH => census::step(admin, read(body)?),
         FsckStep = strays::STEP_PATH => strays::step(admin, read(body)?),

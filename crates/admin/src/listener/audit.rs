@@ -14,7 +14,7 @@ use hyper::body::Incoming;
 use serde_json::{Map, Value};
 
 use crate::commands::iam::{self, IamCall};
-use crate::commands::website;
+use crate::commands::{config, website};
 
 /// Maximum length of a body whose fields are recorded, in bytes.
 const PARAMETERS_LEN_MAX: usize = 32 * 1024;
@@ -131,6 +131,8 @@ impl SharedRecord {
                 .into_iter()
                 .filter(|(name, _)| LOGGED_PARAMETERS.contains(&name.as_str()));
             record.parameters = names.map(|(name, value)| (name, value.into())).collect();
+        } else if record.path == config::CHANGE_PATH {
+            record.parameters = config::audited(body);
         } else if record.path == website::UPLOAD_PATH {
             let head = body.split(|byte| *byte == b'\n').next().unwrap_or_default();
             if head.len() <= PARAMETERS_LEN_MAX {

@@ -1,4 +1,4 @@
-//! Requests to the services that run beside the root group's leader: the backup of everything, and the alerts.
+//! Requests to the services that run beside the root group's leader: the backup, the alerts and the settings.
 
 use std::time::Duration;
 

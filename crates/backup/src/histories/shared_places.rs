@@ -21,15 +21,17 @@ use crate::places::Location;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Backup that a process writes to the place in its settings. Each has its own folders, in which the mark lies.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum BackupContents {
     /// Points with the metadata and all objects.
+    #[default]
     Everything,
     /// Snapshots and log segments.
     Metadata,
 }
 
 /// Places that the settings of a process name.
+#[derive(Clone, Default)]
 pub struct PlaceSettings {
     /// Name by which other copies describe this one: see [`super::server_name`].
     pub server_name: String,
@@ -84,6 +86,18 @@ impl SharedPlaces {
                 .collect(),
             state: state.map(|location| place(Kind::StateDirectory, &location)),
         }
+    }
+
+    /// Creates the places that follow these after a change of the settings. The place of a metadata's backup stays the
+    /// same, because the metadata node keeps writing to it.
+    #[must_use]
+    pub fn successor(&self, settings: PlaceSettings) -> Self {
+        let keeps_backup = settings.backup_contents == BackupContents::Metadata;
+        let mut next = Self::new(settings);
+        if keeps_backup {
+            next.backup.clone_from(&self.backup);
+        }
+        next
     }
 
     /// Returns the files of the backup. They can be changed only after `keep`, and while the mark is the store's own.

@@ -89,7 +89,7 @@ impl RestoreSource {
             "Restored. Start `cairn serve` with these directories and the same --master-key-file.",
         );
         show(
-            "Its configuration file is not part of the backup: set backup.destination and HTTPS again.",
+            "The backup lacks the configuration file: set HTTPS again, and see `cairn admin config show`.",
         );
         show(QUIET);
         Ok(())

@@ -23,8 +23,8 @@ pub struct RestoreSource {
     pub keys: KeyRing,
     /// Number or time of the point; `None` for the newest one.
     pub point: Option<String>,
-    /// Value of `backup.retention` for the restored store.
-    pub retention: Duration,
+    /// Value of `backup.retention` if a file or a variable pins it. Otherwise the store keeps that of the original.
+    pub pinned_retention: Option<Duration>,
     /// Receiver of the lines for the operator.
     pub show: fn(&str),
 }
@@ -55,7 +55,10 @@ impl RestoreSource {
                 objects_or_parts(point.unreadable_blobs)
             ));
         }
-        if let Some(warning) = shorter_retention(point, self.retention) {
+        if let Some(warning) = self
+            .pinned_retention
+            .and_then(|pinned| shorter_retention(point, pinned))
+        {
             (self.show)(&warning);
         }
         let open = OpenPoint::open(archive, point).await?;
@@ -66,6 +69,7 @@ impl RestoreSource {
             point: point.number,
             time_ms: point.time_ms,
             began_ms: target.now.as_millis(),
+            retention_ms: point.retention_ms,
             total_bytes: blob_volumes(point).iter().map(|(_, len)| len).sum(),
             ..RestorePlan::leaving(&draft.report().topology)
         };
@@ -84,7 +88,7 @@ pub(super) fn shorter_retention(point: &Point, retention: Duration) -> Option<St
     let former = Duration::from_millis(point.retention_ms?);
     (retention.as_secs() < former.as_secs()).then(|| {
         format!(
-            "Warning: backup.retention is {} here, but was {} in the original. Set it again before you promote the \
+            "Warning: backup.retention is {} here, but was {} in the original. Correct it before you promote the \
              restored store, or its backups and their locks end sooner.",
             Seconds(retention.as_secs()),
             Seconds(former.as_secs())

@@ -44,7 +44,7 @@ async fn point_comes_back_on_new_disks_as_a_quiet_store() {
         place: place.path().display().to_string(),
         keys: keys.clone(),
         point: None,
-        retention: Duration::ZERO,
+        pinned_retention: None,
         show: |_| {},
     };
     let begin = || ServerRestore::begin(&source, only(directory.path()));

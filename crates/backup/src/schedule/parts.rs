@@ -1,14 +1,19 @@
 //! Settings and clients with which a process starts the schedule.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_cluster_client::ShardClient;
 use cairn_crypto::KeyRing;
 use cairn_identity::IdentityService;
 use cairn_runtime::{Metrics, Tasks};
+use futures::future::BoxFuture;
 
 use super::LocalMetadata;
 use crate::points::SourceStore;
+
+/// Function that returns whether old points may be deleted now, which they may not while the retention is in doubt.
+pub type DeletionCheck = Arc<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;
 
 /// Times of the backup of everything.
 #[derive(Debug, Clone, Copy)]
@@ -36,6 +41,8 @@ pub struct ScheduleParts {
     pub identities: IdentityService,
     /// Client of the disks, with which such restores find lost blobs.
     pub shards: ShardClient,
+    /// Check that precedes each deletion of old points.
+    pub may_delete: DeletionCheck,
     /// Registry for the backup's counters and gauges.
     pub metrics: Metrics,
     /// Tasks with which the schedule and its calls stop.

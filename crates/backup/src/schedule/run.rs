@@ -162,6 +162,12 @@ impl Schedule {
 
     /// Deletes the points that `newest` has outdated. If this is interrupted, the next backup begins with it.
     async fn expire(&self, archive: &Archive, newest: &Point) -> Result<()> {
+        if !(self.may_delete)().await {
+            tracing::info!(
+                "kept all old backups, because the metadata nodes have not agreed on [backup]"
+            );
+            return Ok(());
+        }
         self.agenda.change(|now| now.is_deleting = true).await?;
         let retention_ms = millis(self.settings.retention);
         let expired = archive.expire(newest, retention_ms).await;

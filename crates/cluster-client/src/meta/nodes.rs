@@ -32,6 +32,8 @@ pub struct MetaNodeStatus {
     pub full_backup: Bytes,
     /// The node's view of the alerts, as `cairn_admin_api` encodes it; empty while the node starts.
     pub alerts: Bytes,
+    /// The node's view of the store-wide settings, as `cairn_settings` encodes it; empty from earlier releases.
+    pub settings: Bytes,
     /// Progress of the node's scrub; `None` if the node does not scrub.
     pub scrub: Option<MetaScrubStatus>,
 }
@@ -115,6 +117,7 @@ impl MetaClient {
                 backup: status.backup,
                 full_backup: status.full_backup,
                 alerts: status.alerts,
+                settings: status.settings,
                 scrub: status.scrub,
             })
         })

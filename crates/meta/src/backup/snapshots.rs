@@ -401,7 +401,7 @@ impl Snapshotter {
             u64::MAX
         } else {
             let now_ms = self.node.clock().now().as_millis();
-            now_ms.saturating_sub(millis(self.backup.config.retention))
+            now_ms.saturating_sub(millis(self.backup.config.policy.borrow().retention))
         };
         retention::expire(folder, verified, horizon_ms).await
     }

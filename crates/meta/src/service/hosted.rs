@@ -1,5 +1,5 @@
-//! Services in the process of a metadata node that other processes reach through it: the backup of everything, and
-//! the alerts. Both do their work beside the root group's leader.
+//! Services in the process of a metadata node that other processes reach through it: the backup of everything, the
+//! alerts and the store-wide settings. They do their work beside the root group's leader.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};

@@ -297,6 +297,7 @@ impl Meta for MetadataService {
             scrub: self.node.scrub_status(),
             full_backup: self.node.hosted_view(meta::HostedKind::FullBackup),
             alerts: self.node.hosted_view(meta::HostedKind::Alerts),
+            settings: self.node.hosted_view(meta::HostedKind::Settings),
         }))
     }
 
@@ -388,7 +389,7 @@ impl Meta for MetadataService {
             permissions::check_role(
                 &holder,
                 permissions::SERVING_ROLES,
-                "use the backup or the alerts",
+                "use the backup, the alerts or the settings",
             )?;
         }
         let message = self.admit_serving_role(request)?;

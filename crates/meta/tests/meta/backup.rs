@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_meta::{BackupConfig, BackupStore, MetaConfig, Restore, RestoreTarget};
+use cairn_meta::{BackupConfig, BackupPolicy, BackupStore, MetaConfig, Restore, RestoreTarget};
 use cairn_rpc::proto::meta::{BackupStatus, StatusRequest, TransferLeaderRequest};
 use cairn_runtime::Mutex;
 use cairn_types::time::Timestamp;
@@ -85,13 +85,16 @@ pub(crate) async fn start_node(
     net: &Net,
     place: Option<Arc<Place>>,
 ) -> Running {
+    let policy = BackupPolicy {
+        retention: Duration::from_hours(1),
+        exports_times: true,
+    };
     let backup = place.map(|store| BackupConfig {
         store,
         interval: Duration::from_millis(100),
         snapshot_interval: Duration::from_hours(1),
-        retention: Duration::from_hours(1),
         max_held_bytes: 0,
-        exports_times: true,
+        policy: tokio::sync::watch::channel(policy).1,
     });
     let config = MetaConfig {
         backup,

@@ -14,6 +14,7 @@ use cairn_provisioning::WatchedFile;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::{Tasks, random};
+use cairn_settings::ProcessKind;
 use cairn_startup::certificate;
 use cairn_startup::clients::Clients;
 use cairn_startup::clients::attempts::Attempts;
@@ -23,6 +24,7 @@ use cairn_startup::gateway::{GatewayParts, trusted_proxies};
 use cairn_startup::keys::cluster_keys::check_key_owners;
 use cairn_startup::keys::master_key::Secrets;
 use cairn_startup::settings;
+use cairn_startup::store_settings;
 use cairn_startup::system::open_files::{self, ReservedFiles, TooFewFiles};
 use cairn_startup::system::signals::Signals;
 use cairn_startup::system::{shutdown, sockets};
@@ -163,7 +165,9 @@ async fn open(
     let probe = WriteProbe::new(&engine, process.write_health.clone());
     tasks.spawn_essential("write probe", probe.run());
 
-    let admin = process.start_admin(super::Role::Gateway, &services, tasks);
+    let keeper = services.settings_keeper(&process.config, &process.remotes, ProcessKind::Gateway);
+    store_settings::follow(&keeper, tasks).await;
+    let admin = process.start_admin(super::Role::Gateway, &services, keeper, tasks);
     if replaces_lost {
         clients
             .renew_lost_keys(&services.keys, &process.secrets)

@@ -1,6 +1,7 @@
 //! `cairn meta`: a metadata node.
 
 mod addresses;
+mod hosted;
 mod joining;
 mod leaving;
 mod opening;
@@ -11,32 +12,30 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use cairn_admin::Admin;
 use cairn_admin_api::status::{NotReadyReason, Readiness};
-use cairn_backup::service::BackupService;
 use cairn_cluster_client::MutateError;
 use cairn_config::Config;
 use cairn_meta::{Dial, Meta, MetaConfig};
 use cairn_rpc::identity::{CallerCheck, CallerIdentity, ClusterCell, RAFT_CALLERS, Role};
 use cairn_rpc::socket::{Dialer, Incoming};
 use cairn_runtime::Tasks;
-use cairn_startup::alerts::AlertService;
 use cairn_startup::clients::Clients;
 use cairn_startup::clients::attempts::Attempts;
 use cairn_startup::services::Services;
-use cairn_startup::settings::backup;
 use cairn_startup::settings::meta_resources;
 use cairn_startup::system::open_files::{self, ReservedFiles};
 use cairn_startup::system::signals::Signals;
 use cairn_startup::system::{shutdown, sockets};
-use cairn_status::monitor::Monitor;
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::NodeId;
 use cairn_types::namespace::{Refusal, RootMutation};
 use tonic::service::interceptor::InterceptedService;
 
 use self::addresses::{Addresses, dial, follow_topology};
+use self::hosted::HostedServices;
 use self::joining::JoiningNode;
-use self::workers::{start_backup, start_workers};
+use self::workers::start_workers;
 use super::members::MemberFiles;
 use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
 use super::{Process, registration, reporting, unless_stopped};
@@ -53,14 +52,9 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     let dialer = process.transport.dialer();
     let (address, incoming) = process.transport.listen(&process.config).await?;
     let addresses = Addresses::default();
-    let master_keys = process.secrets.ring();
-    cairn_startup::backup::check_node(&process.config, &process.secrets)?;
-    let full_backup = BackupService::new(&process.config.backup.destination);
-    let place = process.remotes.places.backup();
-    let elsewhere = place.filter(|_| !full_backup.has_destination());
-    let backup = backup::of_metadata(&process.config.backup, elsewhere, master_keys.is_some());
+    let hosted = HostedServices::new(&process)?;
     let meta_config = MetaConfig {
-        backup: backup.config(),
+        backup: hosted.metadata_backup.config(),
         ..meta_config(&process.config, dial(&addresses, &dialer))
     };
     let opening = Box::pin(async {
@@ -70,27 +64,20 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     let Some(meta) = unless_stopped(signals, opening).await?.map(Arc::new) else {
         return Ok(());
     };
-    full_backup.attach(&meta);
-    let alerts = Arc::new(AlertService::default());
-    alerts.attach(&meta);
+    hosted.attach(&meta);
     let turns = serve_grpc(&meta, incoming, &process, &services);
     tracing::info!(%address, node = %meta.node(), "the metadata node is listening");
-    let joining = join(&process, &dialer, &meta, &addresses, turns, &clients);
+    let joining = join(
+        &process,
+        &dialer,
+        &meta,
+        &addresses,
+        (turns, &hosted),
+        &clients,
+    );
     let serving = async {
-        if let Some((started, monitor)) = unless_stopped(signals, joining).await? {
-            let joined = &started.clients;
-            if let Some(keys) = master_keys {
-                backup.connect(
-                    &joined.meta,
-                    &joined.topology,
-                    &joined.shards,
-                    keys,
-                    &clients,
-                );
-            }
-            meta.keep_backup();
-            alerts.start(&process.config, &process.remotes, &monitor, &clients);
-            start_backup(&process, &started, &meta, &full_backup, &clients)?;
+        if let Some((started, admin)) = unless_stopped(signals, joining).await? {
+            hosted.start(&process, &started, &admin, &meta, &clients);
             let signal = signals.stop_requested().await?;
             tracing::info!(signal, "stopping");
         }
@@ -120,9 +107,9 @@ async fn join(
     dialer: &Dialer,
     meta: &Arc<Meta>,
     addresses: &Addresses,
-    (turns, served_cluster): (TurnsService, ClusterCell),
+    ((turns, served_cluster), hosted): ((TurnsService, ClusterCell), &HostedServices),
     tasks: &Tasks,
-) -> Result<(Services, Monitor)> {
+) -> Result<(Services, Admin)> {
     process
         .readiness
         .set(|| Readiness::NotReady(NotReadyReason::NoCluster));
@@ -163,11 +150,13 @@ async fn join(
     follow_topology(addresses, &clients.topology, tasks);
     process.remember_members(files, &clients.topology, tasks);
     meta.keep_members();
-    start_workers(process, &clients, meta, tasks)?;
     let services = process.services(cluster, &clients, None);
-    let admin = process.start_admin(super::Role::Meta, &services, tasks);
-    let monitor = admin.monitor.clone();
-    process.console.open(admin);
+    let keeper = hosted
+        .follow_settings(process, &services, meta, tasks)
+        .await;
+    start_workers(process, &clients, meta, tasks)?;
+    let admin = process.start_admin(super::Role::Meta, &services, keeper, tasks);
+    process.console.open(admin.clone());
     restoring::start_job(process, &clients, meta, tasks).await?;
     turns.set_in_service();
     let voters = Neighborhood::Voters(clients.meta.clone());
@@ -184,7 +173,7 @@ async fn join(
         .run(Work::Meta(Arc::clone(meta)), Some(neighbors));
     tasks.spawn_essential("prepare stop", preparing);
     process.readiness.set(readiness(meta));
-    Ok((services, monitor))
+    Ok((services, admin))
 }
 
 /// Creates the readiness probe of a node that has joined its cluster.

@@ -14,6 +14,7 @@ use cairn_runtime::{RwLock, Tasks, process};
 use cairn_startup::alerts::AlertService;
 use cairn_startup::context::ProcessContext;
 use cairn_startup::settings::meta_resources;
+use cairn_startup::store_settings::SettingsService;
 use cairn_types::id::NodeId;
 
 use super::{DATA_GROUPS, OpenDirectory, Replica, new_node};
@@ -33,6 +34,7 @@ pub(super) struct Opener {
     pub(super) context: ProcessContext,
     pub(super) full_backup: Arc<BackupService>,
     pub(super) alerts: Arc<AlertService>,
+    pub(super) settings: Arc<SettingsService>,
     backup: Option<BackupConfig>,
     resources: Resources,
     connectors: Connectors,
@@ -52,6 +54,7 @@ impl Opener {
             context: context.clone(),
             full_backup: BackupService::new(config.backup.place()),
             alerts: Arc::default(),
+            settings: SettingsService::new(config),
             backup,
             resources: shared_resources(config),
             connectors: Connectors::default(),
@@ -109,6 +112,7 @@ impl Opener {
         let meta = Meta::open(meta_config, clock, &self.tasks, metrics).await?;
         self.full_backup.attach(&meta);
         self.alerts.attach(&meta);
+        self.settings.attach(&meta);
         let (metadata, replication) = meta.services();
         let services = Services::new(metrics)
             .add_service(metadata)

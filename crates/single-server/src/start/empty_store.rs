@@ -82,7 +82,7 @@ async fn find_other(plan: &Plan, own: ClusterId) -> Option<String> {
             path.display()
         ));
     }
-    let place = plan.remotes.places.backup()?;
+    let place = plan.remotes.places().backup()?;
     let finding = has_other_server(&place, plan.secrets.ring()?, own);
     let has_other = tokio::time::timeout(SEARCH_TIMEOUT, finding).await.ok()?;
     has_other.then(|| format!("{} has backups of another one", place.location()))

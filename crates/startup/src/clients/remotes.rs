@@ -2,39 +2,76 @@
 //! receivers of events, replicas and alerts.
 //!
 //! Creating a client reads the files of its keys and certificates, which blocks. It does not contact the server,
-//! so a process also starts while the server is unavailable.
+//! so a process also starts while the server is unavailable. All clients except Vault's follow the store's settings.
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use cairn_alerts::Channels;
-use cairn_backup::histories::{BackupContents, SharedPlaces};
+use cairn_backup::histories::{BackupContents, PlaceSettings, SharedPlaces};
+use cairn_config::store_wide::Area;
 use cairn_config::{Config, RemoteBucket, Role};
 use cairn_keys::VaultConfig;
 use cairn_policy::SecretKey;
 use cairn_remote::{HttpClient, Proxy};
 use cairn_replication::Remote;
-use cairn_runtime::{Secret, SystemClock, text};
+use cairn_runtime::{Secret, SystemClock, text, threads};
 use cairn_s3_client::{Bucket, Client, Credentials, Endpoint, WebIdentity};
 use cairn_targets::Targets;
 use http::Uri;
 
-use crate::settings::backup::place_settings;
+use super::live::Live;
+use crate::settings::backup::{location, place_settings, tier_locations};
 
 /// Maximum length of a file with a secret key in bytes.
 const SECRET_FILE_LEN_MAX: u64 = 4096;
 
-/// Servers outside the cluster, as far as a process uses them.
-#[derive(Default)]
+/// Servers outside the cluster, as far as a process uses them. Clones share their clients.
+#[derive(Clone, Default)]
 pub struct Remotes {
     pub(crate) vault: Option<VaultConfig>,
-    pub(crate) tiers: BTreeMap<String, Bucket>,
-    /// Places of the backup and the tiers, with their marks.
-    pub places: SharedPlaces,
+    pub(crate) places: Live<Places>,
     pub(crate) targets: Targets,
     pub(crate) replication: cairn_replication::Remotes,
-    pub(crate) alerts: Channels,
+    pub(crate) alerts: Live<Channels>,
+}
+
+/// Backup and cold tiers of a process with metadata.
+#[derive(Clone, Default)]
+pub(crate) struct Places {
+    /// Places with their marks.
+    pub(crate) shared: SharedPlaces,
+    /// Source of `shared`.
+    pub(crate) settings: PlaceSettings,
+    pub(crate) tiers: BTreeMap<String, Bucket>,
+    /// Settings whose `[backup]` applies.
+    pub(crate) backup_config: Arc<Config>,
+}
+
+impl Places {
+    fn new(config: &Config, settings: PlaceSettings) -> Result<Self> {
+        Ok(Self {
+            shared: SharedPlaces::new(settings.clone()),
+            settings,
+            tiers: tiers(config)?,
+            backup_config: Arc::new(config.clone()),
+        })
+    }
+
+    /// Returns these places with the backup or the tiers of `config`.
+    fn with_area(mut self, area: Area, config: Config) -> Result<Self> {
+        if area == Area::Backup {
+            self.settings.backup = location(&config.backup)?.filter(|_| !config.dev.in_memory);
+            self.backup_config = Arc::new(config);
+        } else {
+            self.settings.tiers = tier_locations(&config)?;
+            self.tiers = tiers(&config)?;
+        }
+        self.shared = self.shared.successor(self.settings.clone());
+        Ok(self)
+    }
 }
 
 impl Remotes {
@@ -43,13 +80,11 @@ impl Remotes {
     /// # Errors
     /// When a setting is invalid, or a file with a key or a certificate cannot be read.
     pub fn all(config: &Config) -> Result<Self> {
-        let tiers = tiers(config)?;
         let mut places = place_settings(config, BackupContents::Everything)?;
         places.backup.take_if(|_| config.dev.in_memory);
         Ok(Self {
-            tiers,
-            places: SharedPlaces::new(places),
-            alerts: alerts(config)?,
+            places: Live::new(Places::new(config, places)?),
+            alerts: Live::new(alerts(config)?),
             ..Self::of_role(Role::Gateway, config)?
         })
     }
@@ -65,7 +100,7 @@ impl Remotes {
             targets: Targets::new(&targets, &SystemClock::shared())?,
             ..Self::default()
         };
-        for target in common.targets.iter() {
+        for target in common.targets.list() {
             tracing::info!(arn = target.arn(), "read the settings of a target");
         }
         let contents = if config.backup.url.is_empty() {
@@ -76,18 +111,48 @@ impl Remotes {
         Ok(match role {
             Role::Meta => Self {
                 vault: vault(config)?,
-                tiers: tiers(config)?,
-                places: SharedPlaces::new(place_settings(config, contents)?),
-                alerts: alerts(config)?,
+                places: Live::new(Places::new(config, place_settings(config, contents)?)?),
+                alerts: Live::new(alerts(config)?),
                 ..common
             },
             Role::Gateway => Self {
                 vault: vault(config)?,
-                replication: replication(config)?,
+                replication: cairn_replication::Remotes::new(replication(config)?),
                 ..common
             },
             Role::Storage => common,
         })
+    }
+
+    /// Returns the present places of the backup and the tiers.
+    pub fn places(&self) -> SharedPlaces {
+        self.places.get().shared
+    }
+
+    /// Replaces the clients of an area by those of `config`, and restarts the work that depends on them. After an error,
+    /// the former clients stay.
+    pub(crate) async fn replace(&self, area: Area, config: Config) -> Result<()> {
+        match area {
+            Area::Backup | Area::Tiers => {
+                let former = self.places.get();
+                let places =
+                    threads::spawn_blocking(move || former.with_area(area, config)).await??;
+                self.places.replace(places).await;
+            }
+            Area::Alerts => {
+                let channels = threads::spawn_blocking(move || alerts(&config)).await??;
+                self.alerts.replace(channels).await;
+            }
+            Area::Remotes => {
+                let remotes = threads::spawn_blocking(move || replication(&config)).await??;
+                self.replication.replace(remotes);
+            }
+            Area::Targets => {
+                let open = move || Targets::new(&config.targets, &SystemClock::shared());
+                self.targets.replace(&threads::spawn_blocking(open).await??);
+            }
+        }
+        Ok(())
     }
 }
 
@@ -98,7 +163,7 @@ pub(crate) fn bucket(settings: &RemoteBucket) -> Result<Bucket> {
     Ok(Bucket::new(client, address.bucket, address.prefix))
 }
 
-fn alerts(config: &Config) -> Result<Channels> {
+pub(crate) fn alerts(config: &Config) -> Result<Channels> {
     if config.mode().sends_alerts() {
         Ok(Channels::new(config)?)
     } else {
@@ -113,7 +178,7 @@ fn tiers(config: &Config) -> Result<BTreeMap<String, Bucket>> {
         .collect()
 }
 
-fn replication(config: &Config) -> Result<cairn_replication::Remotes> {
+fn replication(config: &Config) -> Result<BTreeMap<String, Remote>> {
     let mut remotes = BTreeMap::new();
     for (name, section) in &config.remotes {
         let settings = &section.server;
@@ -128,10 +193,10 @@ fn replication(config: &Config) -> Result<cairn_replication::Remotes> {
         };
         remotes.insert(name.clone(), remote);
     }
-    Ok(cairn_replication::Remotes::new(remotes))
+    Ok(remotes)
 }
 
-fn s3_client(settings: &RemoteBucket, endpoint: Uri) -> Result<Client> {
+pub(crate) fn s3_client(settings: &RemoteBucket, endpoint: Uri) -> Result<Client> {
     let section = &settings.section;
     let given = |file: &Path| (!file.as_os_str().is_empty()).then(|| file.to_owned());
     let read = |file: &Path, key: &str| {
@@ -165,7 +230,10 @@ fn s3_client(settings: &RemoteBucket, endpoint: Uri) -> Result<Client> {
         };
         Credentials::web_identity(identity, SystemClock::shared())
     } else {
-        let secret_key = read(&settings.secret_key_file, "secret_key_file")?;
+        let secret_key = match settings.secret_key.get() {
+            Some(secret_key) => secret_key.to_owned(),
+            None => read(&settings.secret_key_file, "secret_key_file")?,
+        };
         Credentials::fixed(&settings.access_key, SecretKey::new(secret_key.as_str()))
     };
     let server = Endpoint {

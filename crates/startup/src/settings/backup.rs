@@ -1,5 +1,6 @@
 //! Turns the settings of backups and cold tiers into the values that `cairn-backup` takes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::Result;
@@ -7,7 +8,7 @@ use cairn_backup::histories::{BackupContents, PlaceSettings, server_name};
 use cairn_backup::metadata::{MetadataBackup, MetadataSettings};
 use cairn_backup::places::Location;
 use cairn_config::{BackupLocation, BackupSection, Config, RemoteBucket};
-use cairn_meta::BackupStore;
+use cairn_meta::{BackupPolicy, BackupStore};
 
 use crate::clients::remotes;
 
@@ -31,14 +32,21 @@ pub fn of_metadata(
     can_use_disks: bool,
 ) -> MetadataBackup {
     MetadataBackup::new(MetadataSettings {
-        has_destination: !section.destination.is_empty(),
         elsewhere,
         may_use_disks: section.on_disks && can_use_disks,
         interval: section.interval.get(),
         snapshot_interval: section.snapshot_interval.get(),
-        retention: section.retention.get(),
+        policy: metadata_policy(section),
         max_held_bytes: section.max_held_bytes,
     })
+}
+
+/// Returns the part of the metadata's backup that follows the store's settings.
+pub(crate) fn metadata_policy(section: &BackupSection) -> BackupPolicy {
+    BackupPolicy {
+        retention: section.retention.get(),
+        exports_times: section.destination.is_empty(),
+    }
 }
 
 /// Returns the places that a process shares with copies of its store. Reads the files of keys. Blocks.
@@ -49,15 +57,21 @@ pub(crate) fn place_settings(
     let first = config.data_directories().first();
     let first = first.and_then(|path| std::path::absolute(path).ok());
     let state_directory = config.state_directory();
-    let tiers = config.tiers.iter();
-    let tiers = tiers.map(|(name, bucket)| Ok((name.clone(), bucket_location(bucket)?)));
     Ok(PlaceSettings {
         server_name: server_name(first.as_deref()),
         state_directory: state_directory.filter(|_| config.mode().marks_state_directory()),
         backup: location(&config.backup)?,
         backup_contents,
-        tiers: tiers.collect::<Result<_>>()?,
+        tiers: tier_locations(config)?,
     })
+}
+
+/// Returns the places of the cold tiers by name. Reads the files of keys. Blocks.
+pub(crate) fn tier_locations(config: &Config) -> Result<BTreeMap<String, Location>> {
+    let tiers = config.tiers.iter();
+    tiers
+        .map(|(name, bucket)| Ok((name.clone(), bucket_location(bucket)?)))
+        .collect()
 }
 
 fn bucket_location(settings: &RemoteBucket) -> Result<Location> {

@@ -22,6 +22,8 @@ pub(super) struct SecretFiles {
 
 impl SecretFiles {
     pub(super) fn new(channels: Channels, checks: SelfChecks) -> Self {
+        // The obstacle may be that of former channels.
+        checks.set_obstacle("alerts", None);
         let channels = Arc::new(Mutex::new(channels));
         Self { channels, checks }
     }

@@ -3,8 +3,10 @@
 use cairn_admin_api::status::{AlertsStatus, AlertsView, ClusterStatus, Finding, FindingKind};
 use cairn_admin_api::units::{listed, name_order};
 use cairn_cluster_client::reports::ProcessList;
+use cairn_config::store_wide::Area;
 
-use super::metadata::report::MetadataReport;
+use super::metadata::report::{MetaNodeReport, MetadataReport};
+use super::settings::is_comparable;
 
 /// Adds the state of the alerts and its findings. `list` is `None` if this process runs all roles.
 pub(super) fn add(
@@ -30,7 +32,13 @@ pub(super) fn add(
         alerts.channels.clone_from(&view.channels);
         alerts.heartbeat.clone_from(&view.heartbeat);
         status.findings.extend(check_deliveries(view));
-        status.findings.extend(check_agreement(name, view, &views));
+        let nodes = metadata.nodes().iter();
+        let comparable = nodes.filter(|node| is_comparable(metadata, node, Area::Alerts));
+        let comparable: Vec<String> = comparable.map(MetaNodeReport::name).collect();
+        if comparable.contains(name) {
+            let others = views.iter().filter(|(other, _)| comparable.contains(other));
+            status.findings.extend(check_agreement(name, view, others));
+        }
     } else if views.len() == metadata.nodes().len() {
         status.findings.extend(list.and_then(check_other_roles));
     }
@@ -59,20 +67,19 @@ fn check_deliveries(view: &AlertsView) -> impl Iterator<Item = Finding> {
     })
 }
 
-/// Warns about each node that would send to other destinations than the present sender.
-fn check_agreement(
+/// Warns about each node that would send to other destinations than the present sender, as one of an earlier release or
+/// with another secret file may.
+fn check_agreement<'a>(
     sender: &str,
     expected: &AlertsView,
-    views: &[(String, AlertsView)],
+    views: impl Iterator<Item = &'a (String, AlertsView)>,
 ) -> Vec<Finding> {
     let destinations = |view: &AlertsView| -> Vec<(String, String)> {
         let all = view.channels.iter().chain(&view.heartbeat);
         all.map(|one| (one.name.clone(), one.destination.clone()))
             .collect()
     };
-    let differing = views
-        .iter()
-        .filter(|(_, view)| destinations(view) != destinations(expected));
+    let differing = views.filter(|(_, view)| destinations(view) != destinations(expected));
     let findings = differing.map(|(name, view)| {
         let message = if view.can_send() {
             format!("{name} has other channels in [alerts] than {sender}")
@@ -98,7 +105,7 @@ fn check_other_roles(list: &ProcessList) -> Option<Finding> {
         "[alerts] is set on {}, but on no metadata node, and only those send alerts",
         listed(&names)
     );
-    let cure = "give [alerts] to all metadata nodes, and restart them one at a time";
+    let cure = "set the channels for the whole store with `cairn admin config set`";
     (!names.is_empty()).then(|| {
         FindingKind::AlertsMisconfigured
             .about_store(message)
@@ -113,7 +120,6 @@ mod tests {
     use cairn_types::id::NodeId;
 
     use super::*;
-    use crate::inspect::metadata::report::MetaNodeReport;
     use crate::inspect::metadata::report::example::report;
 
     /// Returns the status of metadata nodes with these recipients of mail, beside a gateway that has alerts too.

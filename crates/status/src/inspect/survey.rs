@@ -21,7 +21,8 @@ use super::processes::own_findings;
 use super::redundancy::profile;
 use super::writes::prediction;
 use super::{
-    Inspector, alerts, backup, buckets, disks, keys, metadata, processes, unchecked, writes,
+    Inspector, alerts, backup, buckets, disks, keys, metadata, processes, settings, unchecked,
+    writes,
 };
 
 /// Responses of all groups and nodes to the first queries of a status.
@@ -107,7 +108,7 @@ impl Inspector {
             survives: None,
             server,
         };
-        self.add_agreement(&mut status, layout, list);
+        self.add_agreement(&mut status, layout, list, report);
         self.add_processes(&mut status, &responses.own, list);
         alerts::add(&mut status, report, list);
         own_findings::add(&mut status, self.own_role(), &responses.own.name, list);
@@ -219,6 +220,7 @@ impl Inspector {
         status: &mut ClusterStatus,
         layout: &Layout,
         list: Option<&ProcessList>,
+        metadata: &MetadataReport,
     ) {
         let of_format = status.format.as_ref().and_then(processes::format::check);
         status.findings.extend(of_format);
@@ -232,7 +234,8 @@ impl Inspector {
             status.encryption = Some(encryption);
             status.findings.extend(finding);
         }
-        let meta_nodes = self.reports_of(list, Role::Meta);
+        status.findings.extend(settings::check(metadata));
+        let meta_nodes = settings::with_present_tiers(self.reports_of(list, Role::Meta), metadata);
         status
             .findings
             .extend(processes::tiers::check(layout, &meta_nodes));

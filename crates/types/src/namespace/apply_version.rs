@@ -65,6 +65,7 @@ use crate::version::NamedVersion;
 /// Version 11 adds:
 /// - version ids that a response has announced before the commit
 /// - completions that take over a held source although some of their parts are no slices
+/// - settings that the store keeps
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
@@ -165,6 +166,9 @@ pub const MINIO_ACTIONS_VERSION: u32 = 10;
 
 /// Apply version from which a version can have an id that was announced before its commit.
 pub const ANNOUNCED_ID_VERSION: u32 = 11;
+
+/// Apply version from which all processes follow the settings that the store keeps.
+pub const SETTINGS_VERSION: u32 = 11;
 
 /// Apply version from which shared parts count like slices toward the whole of a held source.
 pub const MIXED_COPY_VERSION: u32 = 11;

@@ -69,7 +69,7 @@ impl Tiers {
         let bucket = self.buckets.get(&copy.tier).ok_or_else(|| {
             let tier = &copy.tier;
             io::Error::other(format!(
-                "the tier is not configured: add [tiers.{tier}] to the settings of this node"
+                "the tier is not configured: set tiers.{tier}.url and its keys with `cairn admin config set`"
             ))
         })?;
         Ok(ObjectSeries::new(bucket, name_of(copy)))

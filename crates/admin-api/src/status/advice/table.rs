@@ -92,7 +92,7 @@ rows! {
     MetadataDamaged => SERVING, "Metadata damaged", FEWER_COPIES;
     BackupStale => SERVING, "Backup out of date", OLD_BACKUP;
     BackupMisconfigured => SERVING, "Backup not set up",
-        "Backups are not made, or go to another place.";
+        "Backups may not be made, go to another place, or pile up.";
     PlaceMissing => SERVING, "Backup place or tier is missing",
         "Nothing is written to that place, and its earlier contents may be gone.";
     OtherCopy => SERVING, "Another copy of this store",

@@ -35,7 +35,7 @@ pub(super) async fn instead_of_new_cluster(process: &Process, dialer: &Dialer) -
         let keys = process.secrets.ring();
         let mut backoff = BACKOFF;
         while are_others_new(process, dialer).await? {
-            let source = restore::source(&config.backup, keys, Some(point), restore::log);
+            let source = restore::source(config, keys, Some(point), restore::log);
             let source = source.context("cannot restore backup.restore_point")?;
             let target = new_target(
                 directory,

@@ -3,13 +3,9 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use cairn_backup::schedule::{LocalMetadata, LocalNode};
-use cairn_backup::service::BackupService;
 use cairn_meta::Meta;
 use cairn_runtime::Tasks;
-use cairn_startup::backup::BackupParts;
 use cairn_startup::clients::Clients;
-use cairn_startup::services::Services;
 use cairn_workers::{CallRecoder, IsResponsible, Planner};
 
 use crate::roles::Process;
@@ -56,32 +52,5 @@ pub(super) fn start_workers(
         );
     let recoder = recoder.with_peers(meta.node(), call);
     clients.start_workers(config, recoder, &process.remotes, is_responsible, tasks);
-    Ok(())
-}
-
-/// Starts the backup of everything, if it is configured. It works while this node leads the root group.
-pub(super) fn start_backup(
-    process: &Process,
-    services: &Services,
-    meta: &Arc<Meta>,
-    backup: &BackupService,
-    tasks: &Tasks,
-) -> Result<()> {
-    if !backup.has_destination() {
-        return Ok(());
-    }
-    let config = &process.config;
-    let parts = BackupParts {
-        config,
-        secrets: &process.secrets,
-        remotes: &process.remotes,
-        services,
-        engine: services.clients.conversion_engine(config, tasks)?,
-        local: LocalMetadata::Node(LocalNode {
-            meta: Arc::clone(meta),
-            directory: config.meta.directory.clone(),
-        }),
-    };
-    parts.start(backup, tasks);
     Ok(())
 }

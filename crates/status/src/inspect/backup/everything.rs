@@ -131,7 +131,7 @@ fn check_point(backup: &FullBackup, now_ms: u64) -> Option<Finding> {
 fn check_exposure(server: &ServerStatus, spare_disks: usize) -> Option<Finding> {
     let Some(backup) = &server.backup else {
         let cause = "one failing disk would lose objects, and they have no backup";
-        let cure = "set backup.destination to a directory on another disk or to a bucket, and restart the server";
+        let cure = "set backup.destination to a directory on another disk or to a bucket, with `cairn admin config set`";
         return (spare_disks == 0).then(|| FindingKind::NoBackup.about_store(cause).cure(cure));
     };
     let place = &backup.location;

@@ -21,19 +21,15 @@ pub fn find(
     }
     let mut gaps = match full {
         Some(full) => of_everything(layout, full),
-        None => vec![without_destination(layout, metadata)],
+        None => vec![without_destination(metadata)],
     };
-    let message = "the master key, the root keys and the settings: keep a copy of them elsewhere";
+    let message =
+        "the master key, the root keys and the configuration files: keep a copy of them elsewhere";
     gaps.push(gap(BackupGapKind::KeysAndSettings, Vec::new(), message));
     gaps
 }
 
-fn without_destination(layout: &Layout, metadata: &MetadataReport) -> BackupGap {
-    let nodes = if layout.topology().meta_nodes.is_empty() {
-        ""
-    } else {
-        " on all metadata nodes"
-    };
+fn without_destination(metadata: &MetadataReport) -> BackupGap {
     let mut views = metadata
         .nodes()
         .iter()
@@ -56,7 +52,7 @@ fn without_destination(layout: &Layout, metadata: &MetadataReport) -> BackupGap 
             "all objects except small ones inside the metadata: rename backup.url to backup.destination",
         ),
     };
-    gap(kind, Vec::new(), format!("{lack}{nodes}"))
+    gap(kind, Vec::new(), lack)
 }
 
 fn of_everything(layout: &Layout, full: &FullBackup) -> Vec<BackupGap> {

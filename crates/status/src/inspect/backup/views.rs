@@ -1,8 +1,10 @@
 //! Combines and compares the metadata nodes' views of the backup of everything. Does no I/O.
 
 use cairn_admin_api::status::{BackupView, Finding, FindingKind, FullBackup};
+use cairn_config::store_wide::Area;
 
 use crate::inspect::metadata::report::{MetaNodeReport, MetadataReport};
+use crate::inspect::settings::is_comparable;
 
 /// Returns the state of the backup; `None` if no reachable node has a destination. Without a writer, as during an
 /// election, only the location is known.
@@ -26,6 +28,9 @@ pub fn check(metadata: &MetadataReport) -> Vec<Finding> {
     let Some((first, expected)) = leading(metadata) else {
         return Vec::new();
     };
+    if !is_comparable(metadata, first, Area::Backup) {
+        return Vec::new();
+    }
     let place = &expected.location;
     // A place that fails for the writer too has a finding of its own.
     let is_in_use = (expected.state.as_ref())
@@ -51,7 +56,8 @@ pub fn check(metadata: &MetadataReport) -> Vec<Finding> {
         Some(FindingKind::BackupMisconfigured.about(name, message))
     };
     let running = metadata.nodes().iter().filter(|node| node.replicas.is_ok());
-    running.filter_map(check_one).collect()
+    let comparable = running.filter(|node| is_comparable(metadata, node, Area::Backup));
+    comparable.filter_map(check_one).collect()
 }
 
 /// Returns the node that began last to write the backup, or else any node with a destination.

@@ -38,6 +38,7 @@ pub fn query_meta_nodes<'a>(
                 full_backup: reported
                     .and_then(|status| serde_json::from_slice(&status.full_backup).ok()),
                 alerts: reported.and_then(|status| serde_json::from_slice(&status.alerts).ok()),
+                settings: reported.and_then(|status| serde_json::from_slice(&status.settings).ok()),
                 scrub: reported.and_then(|status| status.scrub.clone()),
                 replicas: status.map(|status| status.replicas),
             }

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use cairn_admin_api::status::{self, AlertsView, BackupView, MetaDiskStatus};
 use cairn_admin_api::units::name_order;
 use cairn_cluster_client::meta::{MetaBackup, MetaDisk, MetaScrubStatus, NodeError, ReplicaStatus};
+use cairn_settings::SettingsView;
 use cairn_types::cluster::{MetaNode, ReplicaState};
 use cairn_types::id::{GroupId, NodeId};
 
@@ -35,6 +36,8 @@ pub struct MetaNodeReport {
     pub(crate) full_backup: Option<BackupView>,
     /// `None` if the node did not report its alerts, as while it starts.
     pub alerts: Option<AlertsView>,
+    /// `None` if the node did not report its view of the store's settings, as earlier releases do not.
+    pub(crate) settings: Option<SettingsView>,
     /// `None` if the node did not report a scrub.
     pub scrub: Option<MetaScrubStatus>,
 }

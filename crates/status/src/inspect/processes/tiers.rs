@@ -28,6 +28,6 @@ pub fn missing_tier(layout: &Layout, tier: &str, meta_nodes: &[ProcessReport]) -
     };
     let tier = tier.escape_debug();
     Some(format!(
-        "tier {tier} is not configured on {names}: add the section [tiers.{tier}] there, and restart"
+        "tier {tier} is not configured on {names}: set tiers.{tier}.url and its keys with `cairn admin config set`"
     ))
 }

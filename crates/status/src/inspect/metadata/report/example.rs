@@ -33,6 +33,7 @@ pub fn report(id: u64, replicas: Option<ReplicaStatus>) -> MetaNodeReport {
         backup: None,
         full_backup: None,
         alerts: None,
+        settings: None,
         scrub: None,
     }
 }

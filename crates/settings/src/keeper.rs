@@ -1,0 +1,400 @@
+//! Follows the record in one process, and adopts the agreed pins while that process leads the root group.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_admin_api::ChangeError;
+use cairn_census::history::{Cause, History};
+use cairn_census::restore::RestoreState;
+use cairn_cluster_client::meta::HostedKind;
+use cairn_cluster_client::{MetaClient, RootGroup, TopologyCache};
+use cairn_config::store_wide::{Area, Values};
+use cairn_config::{Config, Period};
+use cairn_keys::Keys;
+use cairn_runtime::Mutex;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, WatchedGroups};
+use cairn_types::cluster::MetaNode;
+use cairn_types::namespace::SETTINGS_VERSION;
+use futures::future::{BoxFuture, join_all};
+
+use crate::change::{Change, Trial};
+use crate::record::Record;
+use crate::storage::RecordStorage;
+use crate::view::{NodeViews, SettingsView};
+
+/// Shortest time between two reads of the record. None happens while the root group is unchanged and all is applied.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Pause after a failure, such as a file with a secret that this machine lacks.
+const RETRY_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Time for which a start waits until the leader has compared the pins.
+const OFFER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Parts of a process that run on the store-wide settings.
+pub trait RunningParts: Send + Sync {
+    /// Passes an area of `config` to the parts that use it. After an error, which is one line, they run as before.
+    fn apply(&self, area: Area, config: Config) -> BoxFuture<'_, Result<(), String>>;
+
+    /// Uses the places and channels of a trial once, and returns a line for each. Changes no running part.
+    fn try_out(&self, trial: Trial) -> BoxFuture<'_, Result<Vec<String>, String>>;
+}
+
+/// Role of a process, which determines the areas that it uses.
+#[derive(Clone)]
+pub enum ProcessKind {
+    /// Single server.
+    Server,
+    /// Metadata node, with a function that returns whether it leads the root group.
+    Meta(Arc<dyn Fn() -> bool + Send + Sync>),
+    /// Gateway of a cluster.
+    Gateway,
+}
+
+/// Parts of a process that its keeper uses.
+pub struct KeeperParts {
+    /// Settings from the file and the variables, with which the running parts were created.
+    pub config: Config,
+    /// Role of the process.
+    pub kind: ProcessKind,
+    /// Client of the root group and of the metadata nodes.
+    pub meta: MetaClient,
+    /// Source of the list of metadata nodes.
+    pub topology: TopologyCache,
+    /// Source of the key that seals the secrets.
+    pub keys: Keys,
+    /// Receiver of new values.
+    pub running: Box<dyn RunningParts>,
+}
+
+/// Store-wide settings of one process.
+pub struct Keeper {
+    pub(crate) config: Config,
+    pub(crate) pins: Values,
+    pub(crate) kind: ProcessKind,
+    pub(crate) storage: RecordStorage,
+    pub(crate) topology: TopologyCache,
+    pub(crate) running: Box<dyn RunningParts>,
+    view: Mutex<SettingsView>,
+    /// Stays locked from the reading of the record until it is written and applied.
+    pub(crate) progress: tokio::sync::Mutex<Progress>,
+}
+
+/// Work of a keeper so far.
+#[derive(Default)]
+pub(crate) struct Progress {
+    /// Last record in its stored form.
+    stored: Record,
+    /// Last record with its secrets.
+    pub(crate) record: Record,
+    /// Values with which the parts of each area run.
+    applied: BTreeMap<Area, Values>,
+    /// Whether the process has checked as the leader that the record is not that of a restored store's original.
+    has_checked_restore: bool,
+}
+
+impl ProcessKind {
+    pub(crate) const fn uses(&self, area: Area) -> bool {
+        match self {
+            Self::Server => true,
+            Self::Meta(_) => !area.is_of_gateways(),
+            Self::Gateway => area.is_of_gateways(),
+        }
+    }
+
+    pub(crate) fn is_leader(&self) -> bool {
+        match self {
+            Self::Server => true,
+            Self::Meta(leads) => leads(),
+            Self::Gateway => false,
+        }
+    }
+
+    const fn is_alone(&self) -> bool {
+        matches!(self, Self::Server)
+    }
+}
+
+impl Keeper {
+    /// Creates the keeper, without any request.
+    pub fn new(parts: KeeperParts) -> Self {
+        let pins = parts.config.pins().into_iter();
+        let pins: Values = pins.map(|(name, pin)| (name, pin.value)).collect();
+        let of_area = |area: Area| {
+            let mut values = pins.clone();
+            values.retain(|name, _| area.has(name));
+            (area, values)
+        };
+        let progress = Progress {
+            applied: Area::ALL.map(of_area).into(),
+            ..Progress::default()
+        };
+        Self {
+            view: Mutex::new(SettingsView::at_start(&parts.config)),
+            config: parts.config,
+            pins,
+            kind: parts.kind,
+            storage: RecordStorage {
+                meta: parts.meta,
+                keys: parts.keys,
+            },
+            topology: parts.topology,
+            running: parts.running,
+            progress: tokio::sync::Mutex::new(progress),
+        }
+    }
+
+    /// Returns the state of this process. Does no I/O.
+    pub fn view(&self) -> SettingsView {
+        self.view.lock().clone()
+    }
+
+    /// Whether this process is a single server.
+    pub const fn is_alone(&self) -> bool {
+        self.kind.is_alone()
+    }
+
+    /// Reads the record, and applies it. An area that cannot be applied is a fault in the view, and no error.
+    ///
+    /// # Errors
+    /// When the root group does not reply.
+    pub fn refresh(&self) -> BoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move { self.synchronize(&mut *self.progress.lock().await).await })
+    }
+
+    /// Makes the leader compare the pins now if those of this node are new, so that the last node of a rolling restart
+    /// becomes ready with its pins adopted. After a failure, the leader's own job does the same a moment later.
+    pub fn offer_pins(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if self.view().unadopted.is_empty() {
+                return;
+            }
+            let empty = serde_json::to_vec(&Change::default()).unwrap_or_default();
+            let meta = &self.storage.meta;
+            let offered = async {
+                meta.call_hosted(HostedKind::Settings, empty.into(), OFFER_TIMEOUT)
+                    .await?;
+                self.refresh().await
+            };
+            if let Err(error) = offered.await {
+                tracing::debug!(%error, "failed to offer the pinned settings to the leader");
+            }
+        })
+    }
+
+    /// Refreshes after each change of the root group, and regularly while something is unresolved. Runs forever.
+    pub fn run(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut job = Job::new(
+                "follow the store's settings",
+                Interval::ScaledBeat(REFRESH_INTERVAL),
+                RootGroup::new(&self.storage.meta),
+                DiskNeed::None,
+            )
+            .with_retry_delay(RETRY_INTERVAL);
+            loop {
+                let mut run = job.due().await;
+                if let Err(error) = run.perform(self.refresh()).await {
+                    tracing::debug!(%error, "failed to read the store's settings");
+                } else if let Some(fault) = self.view().faults.into_values().next() {
+                    run.fail(fault);
+                } else if self.awaits_agreement(&self.progress.lock().await.record) {
+                    // A node can come back, or this one can be elected, without a change of the root group.
+                    job.groups().mark_changed();
+                }
+            }
+        })
+    }
+
+    /// Whether old backups may be deleted, which they may not while the retention is in doubt.
+    pub fn may_delete_backups(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let own = self.view();
+            let mut unadopted = own.unadopted.iter();
+            if own.fault(Area::Backup).is_some() || unadopted.any(|name| Area::Backup.has(name)) {
+                return false;
+            }
+            if self.is_alone() {
+                return true;
+            }
+            // Earlier releases never agree, and delete by their own settings.
+            let may_be_agreed = match (self.storage.read_sealed().await, self.has_format().await) {
+                (Ok(record), Ok(has_format)) => !has_format || record.has_agreed(Area::Backup),
+                _ => false,
+            };
+            may_be_agreed && self.survey().await.differences(Area::Backup).is_empty()
+        })
+    }
+
+    /// Queries all metadata nodes for their views. A single server has only its own, without a name.
+    pub fn survey(&self) -> BoxFuture<'_, NodeViews> {
+        Box::pin(async move {
+            if self.is_alone() {
+                return NodeViews(vec![(String::new(), Some(self.view()))]);
+            }
+            let layout = self.topology.current();
+            let nodes = layout.topology().meta_nodes.iter();
+            NodeViews(join_all(nodes.map(|node| self.query(node))).await)
+        })
+    }
+
+    async fn query(&self, node: &MetaNode) -> (String, Option<SettingsView>) {
+        let status = self.storage.meta.node_status(node.id).await.ok();
+        let view = status.and_then(|status| serde_json::from_slice(&status.settings).ok());
+        (node.name.clone(), view)
+    }
+
+    /// Reads the record, lets the leader adopt pins, and applies the result.
+    pub(crate) async fn synchronize(&self, progress: &mut Progress) -> Result<(), ChangeError> {
+        let stored = self.storage.read_sealed().await?;
+        let mut entries = progress.record.entries.values();
+        if stored != progress.stored || entries.any(|entry| entry.text.is_none()) {
+            progress.record = self.storage.open(stored.clone()).await;
+            progress.stored = stored;
+        }
+        // The pins apply without the write, which a full disk or an election may prevent.
+        if self.kind.is_leader()
+            && let Err(error) = Box::pin(self.adopt(progress)).await
+        {
+            tracing::debug!(%error, "failed to adopt the pinned settings");
+        }
+        self.apply(progress).await;
+        Ok(())
+    }
+
+    /// Writes a new revision, unless `next` is stored already.
+    pub(crate) async fn store(
+        &self,
+        progress: &mut Progress,
+        mut next: Record,
+    ) -> Result<(), ChangeError> {
+        let mut stored = self.storage.seal(&mut next).await?;
+        if stored == progress.stored {
+            return Ok(());
+        }
+        // A work record has no condition, so this is the guard against another leader's write.
+        if self.storage.read_sealed().await? != progress.stored || !self.kind.is_leader() {
+            let reason = "nothing was changed, because group 0 has a new leader: try again";
+            return Err(ChangeError::Unavailable(reason.to_owned()));
+        }
+        stored.revision += 1;
+        next.revision = stored.revision;
+        self.storage.write(&stored).await?;
+        progress.stored = stored;
+        progress.record = next;
+        Ok(())
+    }
+
+    /// Passes the values that have changed to the running parts, and publishes the outcome.
+    pub(crate) async fn apply(&self, progress: &mut Progress) {
+        let mut view = self.view();
+        view.unadopted.clear();
+        for area in Area::ALL.into_iter().filter(|area| self.kind.uses(*area)) {
+            if !self.is_alone() && progress.record.has_agreed(area) {
+                let unadopted = progress.record.unadopted(area, &self.pins);
+                view.unadopted.extend(unadopted);
+            }
+            let section = area.section();
+            match self.apply_area(area, progress).await {
+                Ok(()) => drop(view.faults.remove(section)),
+                Err(fault) => {
+                    if !view.faults.contains_key(section) {
+                        tracing::warn!(section, fault, "failed to apply the store's settings");
+                    }
+                    view.faults.insert(section.to_owned(), fault);
+                }
+            }
+        }
+        let of_tiers = progress.applied.get(&Area::Tiers).into_iter().flatten();
+        let tiers = of_tiers.filter_map(|(name, _)| name.split('.').nth(1));
+        view.tiers = Vec::from_iter(tiers.map(str::to_owned).collect::<BTreeSet<_>>());
+        view.revision = Some(progress.record.revision);
+        *self.view.lock() = view;
+    }
+
+    /// Returns `record` as it applies to this process in one area.
+    pub(crate) fn as_seen_here(&self, record: &Record, area: Area) -> Record {
+        record.seen_with(area, &self.pins, self.is_alone())
+    }
+
+    async fn apply_area(&self, area: Area, progress: &mut Progress) -> Result<(), String> {
+        let values = self.as_seen_here(&progress.record, area).values(area)?;
+        if progress.applied.get(&area) == Some(&values) {
+            return Ok(());
+        }
+        let config = self.config.with_area(area, &values);
+        let config = config.map_err(|error| error.to_string())?;
+        self.running.apply(area, config).await?;
+        tracing::info!(section = area.section(), "applied the store's settings");
+        progress.applied.insert(area, values);
+        Ok(())
+    }
+
+    /// Stores the pins of each area on which all metadata nodes agree.
+    async fn adopt(&self, progress: &mut Progress) -> Result<(), ChangeError> {
+        if !self.has_format().await? {
+            return Ok(());
+        }
+        let mut next = progress.record.clone();
+        if !progress.has_checked_restore {
+            self.notice_restore(&mut next).await?;
+            // The parts must get the original's values even if the write fails.
+            progress.record = next.clone();
+        }
+        let mut nodes = None;
+        for area in Area::ALL.into_iter().filter(|area| !area.is_of_gateways()) {
+            let mut adopted = next.clone();
+            adopted.adopt(area, &self.pins);
+            if adopted != next {
+                adopted.drop_conflicts(area, &self.config);
+            }
+            if self.is_alone() {
+                next = adopted;
+                continue;
+            }
+            adopted.set_agreed(area);
+            if adopted != next && nodes.is_none() {
+                // A node that has only just registered must count too.
+                self.topology.refresh().await?;
+                nodes = Some(self.survey().await);
+            }
+            if nodes
+                .as_ref()
+                .is_some_and(|nodes| nodes.agree_with(&self.view(), area))
+            {
+                next = adopted;
+            }
+        }
+        self.store(progress, next).await?;
+        progress.has_checked_restore = true;
+        Ok(())
+    }
+
+    /// Releases the pins in `record` if the store was restored since they were adopted.
+    async fn notice_restore(&self, record: &mut Record) -> Result<(), ChangeError> {
+        let records = self.storage.records();
+        let history = History::load(&records).await?;
+        let is_restored = history.cause == Some(Cause::Restored);
+        if is_restored && history.began_ms != record.restored_ms {
+            let restore = RestoreState::load(&records).await?;
+            let retention_ms = restore.and_then(|restore| restore.plan.retention_ms);
+            let retention = retention_ms.map(|millis| Period::from_secs(millis / 1000));
+            record.release_pins(history.began_ms, retention);
+        }
+        Ok(())
+    }
+
+    /// Whether this is a metadata node with pins that are not the agreed ones.
+    fn awaits_agreement(&self, record: &Record) -> bool {
+        let is_open = |area: Area| {
+            !area.is_of_gateways()
+                && (!record.has_agreed(area) || !record.unadopted(area, &self.pins).is_empty())
+        };
+        matches!(self.kind, ProcessKind::Meta(_)) && Area::ALL.into_iter().any(is_open)
+    }
+
+    async fn has_format(&self) -> Result<bool, ChangeError> {
+        Ok(self.storage.meta.apply_version().await? >= SETTINGS_VERSION)
+    }
+}
