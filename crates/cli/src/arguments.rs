@@ -519,11 +519,17 @@ pub(crate) enum AdminCommand {
         #[arg(value_enum, default_value = "status")]
         action: operator::collector::CollectorAction,
     },
+    /// Show or change the settings of backup, alerts, tiers, remotes and targets.
+    ///
+    /// The store keeps these settings, and applies a change on all nodes without a restart. A setting that a
+    /// configuration file or a variable names is pinned: it can be changed only there.
+    #[command(subcommand)]
+    Config(operator::config::ConfigCommand),
     /// Show or test the alerts by mail and webhook.
     ///
     /// Cairn sends a message when a problem or warning begins, gets worse or ends. To get them, set `alerts.smtp_url`
-    /// and `alerts.mail_to`, or `url` in a section such as `[alerts.webhooks.chat]`, and restart the server. In a
-    /// cluster, give these settings to all metadata nodes. See also the page "Alerts" of the manual.
+    /// and `alerts.mail_to`, or `alerts.webhooks.NAME.url`, with `cairn admin config set`. See also the page "Alerts" of
+    /// the manual.
     Alerts {
         #[command(subcommand)]
         command: Option<operator::alerts::AlertsCommand>,

@@ -21,7 +21,7 @@ const EXAMPLE_LEN_MAX: usize = 78;
 /// Headings of `cairn admin --help`, each with its commands.
 #[rustfmt::skip]
 const GROUPS: &[(&str, &[&str])] = &[
-    ("Everyday commands", &["status", "watch", "bucket", "grant", "revoke", "access", "user", "capacity"]),
+    ("Everyday commands", &["status", "watch", "bucket", "grant", "revoke", "access", "user", "capacity", "config"]),
     ("Load, slow requests and logs", &["top", "requests", "trace", "activity", "log-level"]),
     ("Access", &["explain", "iam", "account", "provision"]),
     ("Objects", &["key", "storage-class", "convert", "events", "replication", "import", "rewind"]),

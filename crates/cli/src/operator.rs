@@ -9,6 +9,7 @@ pub(crate) mod buckets;
 pub(crate) mod census;
 pub(crate) mod clock;
 pub(crate) mod collector;
+pub(crate) mod config;
 pub(crate) mod controls;
 pub(crate) mod convert;
 pub(crate) mod disks;
@@ -120,7 +121,7 @@ pub fn healthcheck(arguments: &ConsoleArguments) -> Result<ExitCode> {
     reason = "a flat match with an arm per command"
 )]
 pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<ExitCode> {
-    // Not called for `ca`, which must work without any configuration.
+    // Not called for `ca` and `config check`, which must work without any configuration.
     let json = arguments.json;
     let cli = || client(&arguments.target).map(|api| Cli { api, json });
     match &arguments.command {
@@ -208,6 +209,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::Provision { file } => provision::run(&cli()?, file)?,
         AdminCommand::Import(command) => return import::run(&cli()?, command),
         AdminCommand::Alerts { command } => return alerts::run(&cli()?, *command),
+        AdminCommand::Config(command) => config::run(cli, json, command)?,
         AdminCommand::Clock { command } => clock::run(&cli()?, command.as_ref())?,
         AdminCommand::Collector { action } => collector::run(&cli()?, *action)?,
         AdminCommand::Reset => controls::reset(&cli()?)?,

@@ -1,0 +1,279 @@
+//! `cairn admin config`, which shows and changes the settings that the store keeps, and checks a configuration file.
+
+use std::fmt;
+use std::io::{self, BufRead, IsTerminal};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail, ensure};
+use cairn_admin::config::{
+    CHANGE_PATH, Change, ChangeOutcome, PATH, SettingRow, SettingsReport, Source,
+};
+use cairn_admin_api::printable;
+use cairn_config::store_wide::{self, Area, Values, is_within};
+use cairn_config::{Config, Environment};
+use cairn_types::mode::Mode;
+use clap::Subcommand;
+use serde::Serialize;
+
+use super::{Cli, print, report_line, request};
+use crate::text::{Table, Text};
+
+/// Value that stands for a line of standard input.
+const STANDARD_INPUT: &str = "-";
+
+/// Subcommand of `cairn admin config`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConfigCommand {
+    /// Show the settings, and the files and variables that pin them.
+    ///
+    /// Secrets are never shown.
+    Show {
+        /// Show only this setting or section, such as `backup` or `tiers.cold`.
+        name: Option<String>,
+        /// Also show the settings that have their default.
+        #[arg(long)]
+        all: bool,
+    },
+    /// Change settings, all of them or none.
+    ///
+    /// A new place is written to and a new channel gets a test message first. If that fails, nothing is changed. The
+    /// names are those of the configuration file. A bucket of another server also takes `secret_key`.
+    Set {
+        /// Settings with their values. The value `-` is read from standard input, which keeps a secret out of the
+        /// shell's history.
+        #[arg(required = true, value_name = "NAME=VALUE")]
+        settings: Vec<String>,
+        /// Remove this setting or section in the same step.
+        #[arg(long, value_name = "NAME")]
+        unset: Vec<String>,
+        /// Try no place or channel, and allow a tier in use to move.
+        #[arg(long)]
+        force: bool,
+    },
+    /// Return settings to their defaults, or remove whole sections.
+    Unset {
+        /// Settings or sections, such as `backup.endpoint` or `alerts.webhooks.chat`.
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
+        /// Try no place or channel, and allow a tier in use to be removed.
+        #[arg(long)]
+        force: bool,
+    },
+    /// Check a configuration file, without a server.
+    ///
+    /// The `CAIRN_` variables of this shell apply on top of the file, as they do for a server. Exits with 1 if a
+    /// setting is unknown or invalid.
+    Check {
+        /// Configuration file.
+        file: PathBuf,
+    },
+}
+
+/// Result of `cairn admin config check`.
+#[derive(Serialize)]
+struct CheckedFile {
+    pinned: Vec<String>,
+    warnings: Vec<String>,
+}
+
+pub(super) fn run(
+    cli: impl Fn() -> Result<Cli>,
+    json: bool,
+    command: &ConfigCommand,
+) -> Result<()> {
+    match command {
+        ConfigCommand::Show { name, all } => show(&cli()?, name.as_deref(), *all),
+        ConfigCommand::Set {
+            settings,
+            unset,
+            force,
+        } => {
+            let set = read_values(settings, &mut io::stdin().lock())?;
+            change(&cli()?, set, unset, *force)
+        }
+        ConfigCommand::Unset { names, force } => change(&cli()?, Values::new(), names, *force),
+        ConfigCommand::Check { file } => {
+            let checked = check(file)?;
+            print(json, &checked, || {
+                format!("{} is valid\n{}", file.display(), checked.text())
+            })
+        }
+    }
+}
+
+fn show(cli: &Cli, scope: Option<&str>, shows_defaults: bool) -> Result<()> {
+    let mut report: SettingsReport = request(cli.api.get(PATH))?;
+    if let Some(scope) = scope {
+        report.settings.retain(|row| is_within(&row.name, scope));
+        if report.settings.is_empty() && Area::of(scope).is_none() {
+            store_wide::check_name(scope).map_err(anyhow::Error::msg)?;
+        }
+    }
+    report.settings.retain(|row| {
+        shows_defaults
+            || row.source != Source::Default
+            || !row.pins.is_empty()
+            || Some(row.name.as_str()) == scope
+    });
+    cli.print(&report, || report.text())
+}
+
+fn change(cli: &Cli, set: Values, unset: &[String], force: bool) -> Result<()> {
+    let change = Change {
+        set,
+        unset: unset.to_vec(),
+        force,
+        test: None,
+    };
+    let outcome: ChangeOutcome = request(cli.api.post(CHANGE_PATH, &change))?;
+    cli.print(&outcome, || outcome.text())
+}
+
+/// Splits arguments of the form `NAME=VALUE`. No error repeats an argument, which may be a misplaced secret.
+fn read_values(arguments: &[String], input: &mut impl BufRead) -> Result<Values> {
+    let mut values = Values::new();
+    for (number, argument) in (1..).zip(arguments) {
+        let Some((name, typed)) = argument.split_once('=') else {
+            bail!(
+                "argument {number} lacks `=`: write NAME=VALUE without spaces, as in backup.retention=30d"
+            );
+        };
+        store_wide::check_name(name).map_err(anyhow::Error::msg)?;
+        let mut value = typed.to_owned();
+        if typed == STANDARD_INPUT {
+            if io::stdin().is_terminal() {
+                report_line(&format!("Enter {name}:"));
+            }
+            value.clear();
+            input.read_line(&mut value).context("read standard input")?;
+            value.truncate(value.trim_end_matches(['\r', '\n']).len());
+        }
+        let earlier = values.insert(name.to_owned(), value);
+        ensure!(earlier.is_none(), "{name} is named twice");
+    }
+    Ok(values)
+}
+
+/// Makes the checks of a start that need neither keys nor directories.
+fn check(file: &Path) -> Result<CheckedFile> {
+    let mut config = Config::load(Some(file), &Environment::of_process()?)?;
+    let mut warnings = Vec::new();
+    if config.cluster.members.is_empty() {
+        // Only `cairn dev` takes the settings for tests.
+        if let Err(error) = config.set_mode(Mode::Serve) {
+            warnings.push(error.to_string());
+        }
+        warnings.extend(config.check_one_server()?.iter().map(ToString::to_string));
+    } else {
+        config.members()?;
+        config.pool_profile()?;
+    }
+    let pins = config.pins();
+    for (name, pin) in pins.iter().filter(|(name, _)| name.ends_with("_file")) {
+        if let Err(error) = std::fs::metadata(&pin.value) {
+            warnings.push(format!("cannot find {} ({name}): {error}", pin.value));
+        }
+    }
+    Ok(CheckedFile {
+        pinned: pins.into_keys().collect(),
+        warnings,
+    })
+}
+
+impl Text for SettingsReport {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.settings.is_empty() {
+            writeln!(f, "nothing is set: see `cairn admin config set --help`")?;
+        } else {
+            let table = Table::of(&self.settings)
+                .column("SETTING", |row| &row.name)
+                .column("VALUE", |row| &row.value)
+                .column("SOURCE", source);
+            f.write_str(&table.finish())?;
+        }
+        write_warnings(&self.warnings, f)
+    }
+}
+
+impl Text for ChangeOutcome {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for line in &self.tried {
+            writeln!(f, "{}", printable::line(line))?;
+        }
+        if self.changed.is_empty() {
+            writeln!(
+                f,
+                "nothing was changed: the settings were like that already"
+            )?;
+        } else {
+            writeln!(f, "changed {}", printable::line(&self.changed.join(", ")))?;
+        }
+        write_warnings(&self.warnings, f)
+    }
+}
+
+impl Text for CheckedFile {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.pinned.is_empty() {
+            writeln!(f, "it pins {}", self.pinned.join(", "))?;
+        }
+        write_warnings(&self.warnings, f)
+    }
+}
+
+/// Describes where a value comes from, and the pins that do not apply.
+fn source(row: &SettingRow) -> String {
+    let (applied, waiting): (Vec<_>, Vec<_>) = row
+        .pins
+        .iter()
+        .partition(|pin| row.source == Source::Pinned && pin.value == row.value);
+    let places: Vec<String> = applied.iter().map(ToString::to_string).collect();
+    let mut parts = vec![match row.source {
+        Source::Default => "default".to_owned(),
+        Source::Store => "store".to_owned(),
+        Source::Pinned if places.is_empty() => "last agreed pin".to_owned(),
+        Source::Pinned => format!("pinned by {}", places.join(" and ")),
+    }];
+    parts.extend(waiting.iter().map(|pin| format!("{} by {pin}", pin.value)));
+    parts.join("; but ")
+}
+
+fn write_warnings(warnings: &[String], f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    for warning in warnings {
+        writeln!(f, "warning: {}", printable::line(warning))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(arguments: &[&str]) -> Result<Values> {
+        let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
+        read_values(&arguments, &mut "first\r\nsecond".as_bytes())
+    }
+
+    #[test]
+    fn dash_takes_a_line_of_the_input_and_a_value_may_contain_equals_signs() {
+        let arguments = [
+            "backup.secret_key=-",
+            "alerts.heartbeat_url=https://a/?b=c",
+            "alerts.smtp_password=-",
+        ];
+        let values: Vec<_> = read(&arguments).unwrap().into_values().collect();
+        assert_eq!(values, ["https://a/?b=c", "second", "first"]);
+    }
+
+    #[test]
+    fn mistakes_repeat_no_value() {
+        for arguments in [
+            &["backup.secret_key", "hush"][..],
+            &["backup.secret_key=a", "hush"],
+            &["backup.secret=hush"],
+            &["backup.secret_key=hush", "backup.secret_key=hush"],
+        ] {
+            assert!(!read(arguments).unwrap_err().to_string().contains("hush"));
+        }
+    }
+}
