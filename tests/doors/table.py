@@ -149,7 +149,7 @@ SERVICES = [
     Door("admin API and test controls",
          {"gateway": "NonS3Endpoint",
           "console": """edit-user imports import start-import backups request-backup backup-points browse-backup
-              restore-backup restore-backup-step"""},
+              restore-backup restore-backup-step backup-settings alert-settings"""},
          span=ROOT_ONLY, like=ROOT_ONLY, hoard=ROOT_ONLY),
 ]
 

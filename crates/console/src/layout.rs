@@ -26,6 +26,7 @@ pub(crate) enum MenuItem {
     Nodes,
     Activity,
     Backups,
+    Alerts,
     Imports,
     /// No entry: signing in, and errors.
     Elsewhere,
@@ -53,6 +54,7 @@ const MENU_ITEMS: Menu<MenuItem> = &[
     (MenuItem::Nodes, "nodes", "server", text::layout::nodes()),
     (MenuItem::Activity, "activity", "activity", text::layout::activity()),
     (MenuItem::Backups, "backups", "archive", text::backup::title()),
+    (MenuItem::Alerts, "alert-settings", "bell", text::store_settings::alerts()),
     (MenuItem::Imports, "imports", "download", text::imports::title()),
 ];
 
@@ -184,7 +186,7 @@ impl MenuItem {
             Self::People => people::is_offered(context).await,
             Self::MyKeys => people::offers_own_keys(context).await,
             Self::Health | Self::Nodes | Self::Activity => context.may_view_cluster(),
-            Self::Backups | Self::Imports => context.is_operator(),
+            Self::Backups | Self::Alerts | Self::Imports => context.is_operator(),
         }
     }
 }

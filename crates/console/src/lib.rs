@@ -39,6 +39,7 @@
 //! - `cluster` shows operators the health, nodes, disks and activity. The findings come from
 //!   `cairn_status::inspect`.
 //! - `backups` shows the backup and its points, and restores a part of one.
+//! - `store_settings` has the forms for the settings of the backup and of the alerts.
 //! - `imports` starts and follows imports from another S3 server.
 //!
 //! Parts that pages share:
@@ -91,6 +92,7 @@ mod settings;
 mod shown;
 mod sign_in;
 mod steps;
+mod store_settings;
 mod time_field;
 mod uploads;
 mod usage;

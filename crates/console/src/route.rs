@@ -16,6 +16,7 @@ const AREAS: &[&[Route]] = &[
     crate::rewind::ROUTES,
     crate::settings::ROUTES,
     crate::sign_in::ROUTES,
+    crate::store_settings::ROUTES,
     crate::uploads::ROUTES,
     crate::usage::ROUTES,
 ];
