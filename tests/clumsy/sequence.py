@@ -13,6 +13,7 @@ from pathlib import Path
 import actions  # noqa: F401 - adds the actions of the owner
 import cluster_backups  # noqa: F401 - adds actions and claims of the cluster's operator
 import cluster_disks  # noqa: F401 - likewise
+import cluster_settings  # noqa: F401 - likewise
 from claims import CLAIMS
 from cluster import ClusterOperator
 from importing import Importer

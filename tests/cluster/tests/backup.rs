@@ -93,7 +93,7 @@ fn backup_of_the_metadata_becomes_one_of_everything_node_by_node() {
     };
     rename("meta-1");
     cluster.wait_for_status("the settings differ", |status| {
-        status.reports("meta-2 lacks backup.destination")
+        status.reports("have not agreed on [backup]") && status.reports("not set on meta-2")
     });
     rename("meta-2");
     rename("meta-3");
@@ -153,6 +153,64 @@ fn destination_that_would_be_lost_with_the_cluster_or_has_no_key_is_refused() {
         cluster.run(&["down"]);
     }
     cluster.finish(&["backup.destination"]);
+}
+
+#[test]
+fn shorter_retention_of_one_node_deletes_nothing_and_a_stored_setting_reaches_all_nodes() {
+    let place = Scratch::new("backup-retention");
+    let cluster = start(
+        "backup-retention",
+        &["--meta=3", "--set=backup.retention=30d"],
+    );
+    let shown = |name: &str| json(&cluster, &["config", "show", name], 0)["settings"][0].clone();
+    let destination = format!("backup.destination={}", place.path().display());
+    let is_set = || {
+        cluster
+            .admin(&["config", "set", &destination])
+            .status
+            .success()
+    };
+    assert!(wait::until(TIMEOUT, is_set));
+    let refused = cluster.admin(&["config", "set", "backup.retention=1s"]);
+    assert_refused(&refused, "is pinned by");
+    let back_up = || json(&cluster, &["backup", "now", "--wait"], 0);
+    back_up();
+
+    let leader = root_leader(&cluster);
+    let odd = if leader == "meta-1" {
+        "meta-2"
+    } else {
+        "meta-1"
+    };
+    let path = cluster.description().process(odd).config.clone();
+    let settings = fs::read_to_string(&path).unwrap();
+    fs::write(&path, settings.replace("\"30d\"", "\"1ms\"")).unwrap();
+    cluster.control("stop", &[odd]);
+    cluster.control("start", &[odd]);
+    let difference = format!("1ms on {odd} ({}, line", path.display());
+    cluster.wait_for_status("the nodes differ", |status| status.reports(&difference));
+    let is_leading = || {
+        cluster
+            .admin(&["transfer-leader", "0", odd])
+            .status
+            .success()
+            && root_leader(&cluster) == odd
+    };
+    assert!(wait::until(TIMEOUT, is_leading));
+    let count = || {
+        json(&cluster, &["backup", "list"], 0)["total"]
+            .as_u64()
+            .unwrap()
+    };
+    let before = count();
+    for _ in 0..3 {
+        cluster.admin(&["backup", "now", "--wait"]);
+    }
+
+    assert!(count() >= before + 3);
+    assert_eq!(shown("backup.retention")["value"], "30d");
+    assert_eq!(shown("backup.destination")["source"], "store");
+    cluster.finish(&[]);
 }
 
 #[test]

@@ -50,9 +50,8 @@ class OneServer(MachineTest):
         cls.follow(SETUP, "/mnt/disk{1,2,3,4}/cairn", "ReadWritePaths")
         configuration.write_text(configuration.read_text().replace('directories = ["/var/lib/cairn"]\n', directories))
         cls.follow(SETUP, "systemctl restart", "-m 700 /mnt/backup/cairn")
-        configuration.write_text(configuration.read_text() + block(SETUP, "[backup]", language="toml"))
-        cls.server.shell(f"{WAIT}; systemctl restart cairn; {WAIT}")
-        cls.follow(SETUP, "admin status", "admin backup verify")
+        cls.server.shell(WAIT)
+        cls.follow(SETUP, "config set backup.destination", "admin status", "admin backup verify")
 
     @classmethod
     def follow(cls, page, *texts):
@@ -140,6 +139,7 @@ class OneServer(MachineTest):
             "cairn-cluster init ~/other cairn1; cairn-cluster pack ~/other cairn1 | ssh cairn1 cairn-cluster join"
         )
         self.assertIn("add --keep-data", self.refusal(forgetful))
+        self.server.shell("cairn admin config unset backup.destination")
         self.operate(block(SETUP, "join --keep-data"))
         self.assertNotEqual(self.server.attempt("systemctl start cairn").returncode, 0)
         wait_until(lambda: self.status()["survives"].get("nodes") == 1, "a machine may fail", interval_seconds=1)

@@ -3,6 +3,7 @@
 mod alerts;
 mod backup;
 mod changes;
+mod config;
 mod grants;
 mod guards;
 mod hand_over;

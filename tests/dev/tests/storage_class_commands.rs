@@ -107,7 +107,7 @@ fn tier_must_be_configured_and_causes_a_warning_when_its_settings_are_removed() 
 
     let server = Server::start(&with_tier);
     let mistyped = words("storage-class set GLACIER --tier cool");
-    assert_refused(&server, &mistyped, "[tiers.cool]");
+    assert_refused(&server, &mistyped, "set tiers.cool.url");
     let mapping = admin_json(&server, &words("storage-class set GLACIER --tier cold"));
     assert!(mapping["tier"] == "cold" && mapping["warning"].is_null());
     let listed = admin_json(&server, &["storage-class", "list"]);

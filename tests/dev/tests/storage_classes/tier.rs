@@ -216,7 +216,7 @@ fn tier_that_is_away_or_unknown_only_delays_the_work() {
         .retain(|(name, _)| !name.starts_with("CAIRN_TIERS"));
     let server = Server::start(&without_tier);
     eventually(&server, || {
-        all_fail(&server) && server.log().contains("add [tiers.cold]")
+        all_fail(&server) && server.log().contains("set tiers.cold.url")
     });
     assert!(succeed(&server, object("GET", "new")).body == new);
 
