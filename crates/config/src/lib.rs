@@ -27,6 +27,7 @@
 //! - `mode` applies the mode of the process to the settings.
 //! - `keys` finds the keys of the root user.
 //! - `installed` has the paths of the services of systemd.
+//! - `store_wide` converts the settings that the store keeps to and from pairs of name and value.
 //! - `start_files` detects changes of the files that a process reads only at its start.
 //! - `loaded_file` finds the settings that were edited in the file since the start.
 //!
@@ -91,6 +92,7 @@ mod serve;
 mod settings;
 mod start_files;
 mod store;
+pub mod store_wide;
 mod tiers;
 mod tls;
 pub mod toml_file;
@@ -99,6 +101,7 @@ mod website;
 
 use std::collections::BTreeMap;
 
+use cairn_runtime::Secret;
 use cairn_types::mode::Mode;
 use serde::{Deserialize, Serialize};
 
@@ -218,6 +221,9 @@ pub struct Config {
     pub loaded_file: Option<LoadedFile>,
     #[serde(skip)]
     origins: SettingOrigins,
+    /// Typed values of the settings in named sections, by their full names.
+    #[serde(skip)]
+    named_values: BTreeMap<String, Secret<String>>,
     /// Problems that were found before logging started, and that do not stop the start.
     #[serde(skip)]
     warnings: Vec<String>,

@@ -164,6 +164,12 @@ impl Schedule {
 
     /// Deletes the points that `newest` has outdated. If this is interrupted, the next backup begins with it.
     async fn expire(&self, archive: &Archive, newest: &Point) -> Result<()> {
+        if !(self.may_delete)().await {
+            tracing::info!(
+                "kept all old backups, because the metadata nodes have not agreed on [backup]"
+            );
+            return Ok(());
+        }
         if Box::pin(self.has_foreign_point(archive)).await? {
             tracing::info!(
                 "kept the old backups, because one needs a master key that may be in use elsewhere"
