@@ -1,5 +1,6 @@
 """Rule 2: under each policy, a door lets a caller through exactly if the plain S3 calls that it stands for do."""
 
+import dataclasses
 import functools
 from collections import defaultdict
 from collections.abc import Callable, Iterator
@@ -7,6 +8,7 @@ from dataclasses import dataclass
 
 from client import ANONYMOUS, Client, Refused
 from door import Door, Entry, Need
+from entries import s3
 from store import ACCOUNT, KMS_KEY, MANAGER, Statement, Store, allow, deny, unique
 from table import DOORS, PLAIN_CALLS
 from visit import Visit, naming, passes
@@ -198,6 +200,46 @@ def check_control_of_keys(store: Store) -> Iterator[str]:
         ):
             if (request.reply().status < 400) != is_allowed:
                 yield f"{request.target} is {'refused' if is_allowed else 'allowed'} after {add_user.__name__}"
+
+
+def check_public_folder(store: Store, case: Case) -> Iterator[str]:
+    """A public folder admits an anonymous caller exactly where a policy for its downloads does, until it is closed."""
+    doors = [door for door in COMPARED if door.enter and door.fits(Need.NO_SIGNATURE)]
+    visit, model = new_visit(store, case), new_visit(store, case)
+    store.put_bucket_policy(model.name, "*", folder_rights(model)[0] | {"Action": "s3:GetObject"})
+    store.admin("bucket", "public", visit.path(visit.source_folder), "--lift-block")
+    if not decide(visit, s3.read):
+        yield "the folder is closed"
+    if decide(dataclasses.replace(visit, source_folder=case.target_folder), s3.read):
+        yield f"the folder {case.target_folder} is open too"
+    yield from compare_all(visit, doors)
+    yield from (f"`{call.__name__}` differs" for call in PLAIN_CALLS if decide(visit, call) != decide(model, call))
+    store.admin("bucket", "private", visit.name)
+    yield from (f"`{call.__name__}` is still allowed" for call in PLAIN_CALLS if decide(visit, call))
+
+
+def check_expiring_folder(store: Store, case: Case) -> Iterator[str]:
+    """An expiry reaches only its folder, and only the root keys set it or open the folder."""
+    visit = new_visit(store, case)
+    keys = [visit.source, visit.new_target()]
+    for key in keys:
+        visit.write(key)
+
+    def expiring() -> list[str]:
+        return [key for key in keys if "x-amz-expiration" in store.root.request("HEAD", visit.path(key)).send().headers]
+
+    rule = {"bucket": visit.name, "folder": "", "is_dry_run": False}
+    for caller_keys in ANONYMOUS, store.add_user(visit.name, allow("*")):
+        caller = Client(store.console, caller_keys)
+        requests = [
+            caller.admin("change-expiry", rule | {"days": 1}),
+            caller.admin("make-public", rule | {"lifts_block": True}),
+        ]
+        yield from (f"{request.target} is allowed" for request in requests if passes(request.send))
+    for option, expected in ("--days=30", [visit.source]), ("--clear", []):
+        store.admin("bucket", "expire", visit.path(visit.source_folder), option)
+        if expiring() != expected:
+            yield f"after {option}, these keys expire: {expiring()}"
 
 
 def check_manager(store: Store) -> Iterator[str]:

@@ -297,6 +297,14 @@ def public_access_is_blocked(visit: Visit) -> Revocation:
     return lambda: visit.root.configure(visit.name, "publicAccessBlock", document)
 
 
+@way(Need.NO_SIGNATURE)
+def the_bucket_is_made_private(visit: Visit) -> Revocation:
+    visit.keys = ANONYMOUS
+    visit.store.put_bucket_policy(visit.name, "*", visit.bucket_rights())
+    visit.store.admin("bucket", "public", visit.name)
+    return lambda: visit.store.admin("bucket", "private", visit.name)
+
+
 @way(END_OF_SESSION)
 def older_sessions_of_the_role_are_denied(visit: Visit) -> Revocation:
     assume_role(visit, visit.root.keys)

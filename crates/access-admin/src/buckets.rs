@@ -111,6 +111,14 @@ impl BucketAdmin {
         })
     }
 
+    /// Returns the row of [`Self::list`] for one bucket.
+    ///
+    /// # Errors
+    /// `Refused` if the bucket was deleted, or `Unavailable`.
+    pub fn row(&self, entry: Arc<BucketEntry>) -> BoxFuture<'_, Result<Bucket, ChangeError>> {
+        Box::pin(async move { self.describe(entry).await.map_err(unavailable) })
+    }
+
     /// Deletes all buckets with everything in them, including locked objects. Returns the number of buckets.
     ///
     /// # Errors

@@ -7,12 +7,14 @@ pub mod add_groups;
 pub mod alerting;
 pub mod backup;
 pub mod bucket_deletion;
+pub mod bucket_overview;
 pub mod census;
 pub mod clock;
 pub mod convert;
 pub mod disks;
 pub mod drain;
 pub mod events;
+pub mod expiry;
 pub mod explain;
 pub mod feeds;
 mod gather;
@@ -26,6 +28,7 @@ pub mod move_group;
 pub mod orphan_collector;
 pub(crate) mod partial_restore;
 pub mod placement;
+pub mod public_access;
 pub mod quotas;
 pub mod rebalance;
 pub mod removal;
@@ -112,6 +115,8 @@ pub struct Outbound {
     pub s3_url: String,
     /// Region in signatures.
     pub region: String,
+    /// Length of a day in lifecycle rules.
+    pub lifecycle_day: cairn_lifecycle::Day,
     /// Returns the address of a bucket's website.
     pub website_url: WebsiteUrl,
     /// Recent requests of the gateway.

@@ -2,6 +2,7 @@
 
 mod controller;
 mod foreign;
+pub(crate) mod released;
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -12,10 +13,9 @@ use cairn_config::{Environment, ForeignCommand, values};
 use cairn_runtime::text;
 use cairn_types::id::ClusterId;
 use clap::error::ErrorKind;
-use clap::{ArgGroup, Args, Parser, Subcommand};
+use clap::{ArgGroup, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use crate::operator::key_terms::TermsArguments;
-use crate::operator::quotas::QuotaArguments;
+use crate::operator::wait::WaitArguments;
 use crate::{help, operator};
 
 pub use controller::ControllerArguments;
@@ -54,19 +54,25 @@ impl Arguments {
     }
 
     /// Parses a command line that begins with the name of the program. The command lines of other S3 servers
-    /// are accepted as forms of `cairn dev`.
+    /// are accepted as forms of `cairn dev`, and the spellings of earlier releases as their present forms.
     ///
     /// # Errors
     /// When the words are invalid, or request the help or the version.
     pub fn of_words(words: Vec<OsString>, is_container: bool) -> Result<Self, clap::Error> {
         let (words, foreign) = foreign::translate(words, is_container);
-        let mut arguments = Self::try_parse_from(&words).map_err(|error| {
-            // The complete help is built only here, so that a valid command starts without that cost.
-            let complete = help::command().try_get_matches_from(&words).err();
-            help::with_tips(complete.unwrap_or(error), &words)
-        })?;
-        if let Command::Dev(dev) = &mut arguments.command {
-            dev.foreign = foreign;
+        let words = released::translate(words);
+        let matches = Self::command()
+            .try_get_matches_from(&words)
+            .map_err(|error| {
+                // The complete help is built only here, so that a valid command starts without that cost.
+                let complete = help::command().try_get_matches_from(&words).err();
+                help::with_tips(complete.unwrap_or(error), &words)
+            })?;
+        let mut arguments = Self::from_arg_matches(&matches)?;
+        match &mut arguments.command {
+            Command::Dev(dev) => dev.foreign = foreign,
+            Command::Admin(admin) => admin.wait = WaitArguments::find(&matches),
+            _ => {}
         }
         Ok(arguments)
     }
@@ -258,6 +264,9 @@ pub struct AdminArguments {
     pub json: bool,
     #[command(flatten)]
     pub(crate) target: TargetArguments,
+    /// `--wait` and `--timeout` of the subcommand.
+    #[arg(skip)]
+    pub(crate) wait: WaitArguments,
 }
 
 /// Server or cluster to contact. Accepted before and after the subcommand.
@@ -305,18 +314,26 @@ pub(crate) enum AdminCommand {
     /// Changes nothing.
     #[command(subcommand)]
     WhatIf(operator::census::ForecastCommand),
-    /// Show the metadata and storage nodes of a cluster.
-    Nodes,
-    /// Show the disks.
-    Disks,
-    /// Show the metadata groups and their leaders.
-    ///
-    /// The metadata is divided into groups, each with copies on several nodes. For each group, shows the node that
-    /// leads it, the nodes that vote on its changes, the progress of each copy, and the data that waits to be
-    /// removed. On one server, shows the copies of the metadata.
-    Groups,
+    /// Show, add, replace or remove disks.
+    Disk {
+        #[command(subcommand)]
+        command: Option<operator::disks::DiskCommand>,
+    },
+    /// Show, add or remove the nodes of a cluster; prepare a stop.
+    Node {
+        #[command(subcommand)]
+        command: Option<operator::nodes::NodeCommand>,
+    },
+    /// Show, add or move the groups into which the metadata is divided.
+    MetadataGroup {
+        #[command(subcommand)]
+        command: Option<operator::metadata_groups::MetadataGroupCommand>,
+    },
     /// Show the sets of disks that hold objects together.
-    PlacementGroups,
+    PlacementGroup {
+        #[command(subcommand)]
+        command: Option<operator::reports::PlacementGroupCommand>,
+    },
     /// Show the used space, and when the disks will be full.
     Capacity,
     /// Show recent traffic, periodic jobs, warnings and failed requests.
@@ -342,41 +359,11 @@ pub(crate) enum AdminCommand {
     ///
     /// Covers all processes, and needs no restart. Exits with 2 if a process has not responded.
     LogLevel(operator::log_level::LogLevelArguments),
-    /// Add a running metadata node to the cluster.
-    ///
-    /// Waits until the node votes on the changes of every metadata group. Storage nodes do not need to be added.
-    AddNode {
-        /// Name or id of the metadata node.
-        name: String,
-    },
-    /// Remove a node from the cluster permanently.
-    ///
-    /// With --wait, the data of a storage node is first moved to other nodes.
-    RemoveNode(operator::drain::RemoveNodeArguments),
-    /// Add an empty disk to a running server or storage node.
-    AddDisk(operator::disks::AddDiskArguments),
-    /// Replace a failed or missing disk with an empty one.
-    ///
-    /// The node keeps running. Repair then rebuilds the data of the old disk.
-    ReplaceDisk(operator::disks::ReplaceDiskArguments),
     /// Check all stored data and metadata for damage.
     Scrub {
         #[command(subcommand)]
         command: Option<operator::scrub::ScrubCommand>,
     },
-    /// Remove disks from the server or cluster permanently.
-    ///
-    /// With --wait, their data is first moved to other disks.
-    RemoveDisk(operator::drain::RemoveDiskArguments),
-    /// Move all data off disks or storage nodes.
-    ///
-    /// No more data is written to them. The command is refused if the other disks cannot take the data. The data of
-    /// a disk or node that is down is rebuilt at once, without the delay of the setting `cluster.away_grace`.
-    Drain(operator::drain::DrainArguments),
-    /// Make a disk or node hold more or less data.
-    ///
-    /// By default, each disk holds data in proportion to its capacity.
-    SetWeight(operator::rebalance::WeightArguments),
     /// Show, pause or resume the even filling of disks.
     ///
     /// Cairn moves data from fuller to emptier disks by itself.
@@ -392,21 +379,6 @@ pub(crate) enum AdminCommand {
     /// Objects stay readable, and keep their version ids, times and locks. With --wait, the command exits with 2
     /// if data was left unconverted.
     Convert(operator::convert::ConvertArguments),
-    /// Finish an upgrade although a storage node stays down.
-    ///
-    /// The cluster then activates the new format of its metadata without waiting for that node.
-    UpgradeWithout {
-        /// Name or id of the storage node.
-        name: String,
-    },
-    /// Wait until a process can be stopped safely.
-    ///
-    /// A metadata or storage node first waits until no other node of its role is down or stopping. Then the process
-    /// reports that it is not ready, and hands over or finishes its work. It keeps running until you stop it.
-    ///
-    /// Exits with 2 if the process stopped waiting for other nodes, so that stopping it may make requests fail.
-    /// Exits with 1 if the console is unreachable or rejects the keys. `--timeout 0` ends the wait.
-    PrepareStop(operator::stop::StopArguments),
     /// Show, make or verify the backup.
     ///
     /// It has the metadata, and with backup.destination the objects too.
@@ -423,7 +395,7 @@ pub(crate) enum AdminCommand {
     ///
     /// Exits with 2 while the restore has not ended, and if the backup has lacked objects. For single buckets or files,
     /// see `cairn admin backup restore`.
-    Restore(operator::wait::WaitArguments),
+    Restore(WaitArguments),
     /// Declare a restored or copied store to be the real one.
     ///
     /// After a restore, a copy or --accept-outdated, a store is quiet. It serves reads and writes, but its lifecycle
@@ -449,7 +421,7 @@ pub(crate) enum AdminCommand {
     Ca(crate::ca::Arguments),
     /// Give a person access to a bucket or a folder.
     ///
-    /// Creates the IAM user if necessary, and prints a card with the endpoint, new keys and client settings.
+    /// Creates the user if necessary, and prints a card with the endpoint, new keys and client settings.
     Grant(operator::grants::GrantArguments),
     /// End a person's grants, and show what still lets that person in.
     Revoke(operator::grants::RevokeArguments),
@@ -457,14 +429,23 @@ pub(crate) enum AdminCommand {
     ///
     /// Lists the grants, and beside them the policies, ACLs and ownership that let somebody in.
     Access(operator::grants::AccessArguments),
-    /// Manage users and their access keys.
-    #[command(subcommand)]
-    User(UserCommand),
+    /// Show, create, change or delete users.
+    User {
+        #[command(subcommand)]
+        command: Option<operator::users::UserCommand>,
+    },
+    /// Show, create or delete the keys with which users sign requests.
+    AccessKey {
+        #[command(subcommand)]
+        command: Option<operator::access_keys::AccessKeyCommand>,
+    },
     /// Manage accounts, which keep tenants apart.
     ///
     /// Each account has its own root user, IAM users, roles and buckets.
-    #[command(subcommand)]
-    Account(operator::accounts::AccountCommand),
+    Account {
+        #[command(subcommand)]
+        command: Option<operator::accounts::AccountCommand>,
+    },
     /// Manage IAM users, groups, roles and policies.
     ///
     /// Acts on the default account. The commands and options are those of `aws iam`.
@@ -475,20 +456,32 @@ pub(crate) enum AdminCommand {
     /// Names the statement of a policy that decides. Exits with 2 if the request would be denied.
     Explain(operator::explain::ExplainArguments),
     /// Manage the keys that encrypt objects.
-    #[command(subcommand)]
-    Key(operator::keys::KeyCommand),
+    ///
+    /// For the keys of users, see `cairn admin access-key`.
+    Key {
+        #[command(subcommand)]
+        command: Option<operator::keys::KeyCommand>,
+    },
     /// Show or choose where each storage class is stored.
-    #[command(subcommand)]
-    StorageClass(operator::storage_classes::StorageClassCommand),
-    /// Create, limit and delete buckets; make links; publish websites.
-    #[command(subcommand)]
-    Bucket(operator::buckets::BucketCommand),
+    StorageClass {
+        #[command(subcommand)]
+        command: Option<operator::storage_classes::StorageClassCommand>,
+    },
+    /// Show, create, share, limit or delete buckets; expire old objects.
+    Bucket {
+        #[command(subcommand)]
+        command: Option<operator::buckets::BucketCommand>,
+    },
     /// Show, test, replay or skip event notifications.
-    #[command(subcommand)]
-    Events(operator::events::EventsCommand),
+    Events {
+        #[command(subcommand)]
+        command: Option<operator::events::EventsCommand>,
+    },
     /// Show, repeat or verify the replication of buckets.
-    #[command(subcommand)]
-    Replication(operator::replication::ReplicationCommand),
+    Replication {
+        #[command(subcommand)]
+        command: Option<operator::replication::ReplicationCommand>,
+    },
     /// Restore a folder of a versioned bucket to how it was at a time.
     ///
     /// Adds copies of earlier versions and delete markers, and removes no version. Waits through a restart of the
@@ -509,8 +502,10 @@ pub(crate) enum AdminCommand {
         file: PathBuf,
     },
     /// Move in from MinIO or another S3 server: buckets, users and policies.
-    #[command(subcommand)]
-    Import(operator::import::ImportCommand),
+    Import {
+        #[command(subcommand)]
+        command: Option<operator::import::ImportCommand>,
+    },
     /// Switch the removal of unused data on or off.
     ///
     /// The collector removes data on the disks that belongs to no object. A restore of the metadata switches it
@@ -544,118 +539,6 @@ pub(crate) enum AdminCommand {
     ///
     /// Shows, replaces or removes the rules that select the failing requests.
     Faults(operator::controls::FaultsArguments),
-    /// Choose the nodes that serve a metadata group.
-    ///
-    /// Only these nodes then vote on the group's writes and serve its requests. The others keep a copy. The command
-    /// waits until one of the chosen nodes leads the group.
-    MoveGroup(operator::move_group::MoveGroupArguments),
-    /// Add data groups to a cluster.
-    ///
-    /// New buckets go to the least loaded group; existing buckets stay where they are. Groups cannot be removed.
-    /// The command waits until the new groups are in use, and can be repeated.
-    AddGroups(operator::add_groups::AddGroupsArguments),
-    /// Make another node the leader of a metadata group.
-    ///
-    /// Waits until that node is the leader.
-    TransferLeader {
-        /// Number of the group; 0 is the root group.
-        group: u16,
-        /// Name or id of the new leader [default: any other voter].
-        name: Option<String>,
-    },
-}
-
-#[derive(Debug, PartialEq, Eq, Subcommand)]
-pub(crate) enum UserCommand {
-    /// Create a user with an access key. The secret key is shown only once.
-    Add {
-        /// Canonical id of the user [default: 64 random hexadecimal digits].
-        id: Option<String>,
-        /// Display name [default: the id].
-        #[arg(long, value_name = "NAME")]
-        display_name: Option<String>,
-        /// E-mail address, unique among all users.
-        #[arg(long, value_name = "ADDRESS")]
-        email: Option<String>,
-        /// Tenant of the user: the account field of the user's ARN.
-        #[arg(long, value_name = "TENANT")]
-        tenant: Option<String>,
-        /// Accept the id of a deleted user, with the objects, grants and KMS keys that still name it.
-        #[arg(long)]
-        inherit: bool,
-        #[command(flatten)]
-        key: KeyArguments,
-    },
-    /// Show all users, including the IAM users of all accounts.
-    List,
-    /// Show one user.
-    Show {
-        /// Canonical id of the user, or the name or ARN of an IAM user.
-        id: String,
-    },
-    /// Change a user. Only the given options change.
-    Set {
-        /// Canonical id of the user, or the name or ARN of an IAM user.
-        id: String,
-
-        /// New display name, shown to people instead of the id.
-        #[arg(long, value_name = "NAME")]
-        display_name: Option<String>,
-        /// E-mail address; an empty one removes the address.
-        #[arg(long, value_name = "ADDRESS")]
-        email: Option<String>,
-        /// Whether the user is suspended: requests signed with its keys are rejected.
-        #[arg(long, value_name = "true|false", value_parser = parse_boolean)]
-        suspended: Option<bool>,
-    },
-    /// Remove a user with its access keys and policies.
-    ///
-    /// The user must not own any bucket.
-    Remove {
-        /// Canonical id of the user, or the name or ARN of an IAM user.
-        id: String,
-    },
-    /// Create another access key for a user.
-    ///
-    /// The secret key is shown only once.
-    KeyAdd {
-        /// Canonical id of the user, or the name or ARN of an IAM user.
-        id: String,
-        #[command(flatten)]
-        key: KeyArguments,
-        #[command(flatten)]
-        terms: TermsArguments,
-    },
-    /// List the access keys of a user, with their names, expiries and policies.
-    KeyList {
-        /// Canonical id of the user, or the name or ARN of an IAM user.
-        id: String,
-    },
-    /// Remove an access key. All gateways reject it when the command ends.
-    KeyRemove {
-        /// Access key to remove.
-        access_key: String,
-    },
-    /// Show or change the quota of a user.
-    ///
-    /// The quota covers all buckets of a user from `cairn admin user add`. Only the given limits change.
-    Quota {
-        /// Canonical id of the user.
-        id: String,
-        #[command(flatten)]
-        limits: QuotaArguments,
-    },
-}
-
-/// Options of a new access key.
-#[derive(Debug, PartialEq, Eq, Args)]
-pub(crate) struct KeyArguments {
-    /// Access key [default: random].
-    #[arg(long, value_name = "KEY")]
-    pub(crate) access_key: Option<String>,
-    /// File with the secret key, `-` for standard input [default: a random secret key].
-    #[arg(long, value_name = "FILE")]
-    pub(crate) secret_key_file: Option<PathBuf>,
 }
 
 fn parse_address(typed: &str) -> Result<SocketAddr, String> {
@@ -745,9 +628,8 @@ pub struct SalvageArguments {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
+    use crate::operator::metadata_groups::MetadataGroupCommand;
 
     #[test]
     fn command_line_definition_is_valid() {
@@ -766,11 +648,30 @@ mod tests {
     }
 
     #[test]
+    fn wait_is_found_at_every_depth() {
+        for (line, waits, has_timeout) in [
+            ("cairn admin status", false, false),
+            ("cairn admin backup verify", false, false),
+            ("cairn admin node prepare-stop --timeout 5s", false, false),
+            ("cairn admin census --wait", true, false),
+            ("cairn admin repair --wait", true, false),
+            ("cairn admin backup verify --wait --timeout 5s", true, true),
+        ] {
+            let words = line.split(' ').map(OsString::from).collect();
+            let Command::Admin(admin) = Arguments::of_words(words, false).unwrap().command else {
+                panic!("{line}");
+            };
+            assert_eq!(admin.wait.wait, waits, "{line}");
+            assert_eq!(admin.wait.timeout.is_some(), has_timeout, "{line}");
+        }
+    }
+
+    #[test]
     fn target_options_are_accepted_before_and_after_the_subcommand() {
         for line in [
-            "cairn admin --cluster F --json transfer-leader 3 meta-2",
-            "cairn admin transfer-leader --cluster F 3 meta-2 --json",
-            "cairn admin --json transfer-leader 3 meta-2 --cluster=F",
+            "cairn admin --cluster F --json metadata-group transfer-leader 3 meta-2",
+            "cairn admin metadata-group --cluster F transfer-leader 3 meta-2 --json",
+            "cairn admin --json metadata-group transfer-leader 3 meta-2 --cluster=F",
         ] {
             let arguments = Arguments::try_parse_from(line.split(' ')).unwrap();
             let Command::Admin(admin) = arguments.command else {
@@ -778,15 +679,18 @@ mod tests {
             };
             assert_eq!(admin.target.cluster, Some(PathBuf::from("F")), "{line}");
             assert!(admin.json, "{line}");
-            let AdminCommand::TransferLeader { group, name } = admin.command else {
+            let AdminCommand::MetadataGroup {
+                command: Some(MetadataGroupCommand::TransferLeader { group, name }),
+            } = admin.command
+            else {
                 panic!("{line}");
             };
             assert_eq!((group, name.as_deref()), (3, Some("meta-2")), "{line}");
         }
         for wrong in [
             "cairn admin",
-            "cairn admin add-node",
-            "cairn admin transfer-leader x",
+            "cairn admin node add",
+            "cairn admin metadata-group transfer-leader x",
         ] {
             assert!(
                 Arguments::try_parse_from(wrong.split(' ')).is_err(),

@@ -1,13 +1,15 @@
 //! Parts of the help beyond the doc comments of the arguments: groups of commands, examples, fields of `--json`,
-//! and hints for misplaced commands.
+//! and tips for guessed commands.
 
-use std::ffi::OsString;
+mod tips;
+
 use std::fmt::Write;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Command, CommandFactory, Subcommand};
+use clap::{Command, CommandFactory};
 
-use crate::arguments::{AdminCommand, Arguments};
+use crate::arguments::Arguments;
+
+pub(crate) use tips::with_tips;
 
 /// Command lines, one per line. Each is shown in the help of the command that it runs.
 const EXAMPLES: &str = include_str!("help/examples.txt");
@@ -21,60 +23,16 @@ const EXAMPLE_LEN_MAX: usize = 78;
 /// Headings of `cairn admin --help`, each with its commands.
 #[rustfmt::skip]
 const GROUPS: &[(&str, &[&str])] = &[
-    ("Everyday commands", &["status", "watch", "bucket", "grant", "revoke", "access", "user", "capacity"]),
+    ("Everyday commands", &["status", "watch", "bucket", "grant", "revoke", "access", "user", "disk", "capacity"]),
     ("Load, slow requests and logs", &["top", "requests", "trace", "activity", "log-level"]),
-    ("Access", &["explain", "iam", "account", "provision"]),
+    ("Access", &["access-key", "explain", "iam", "account", "provision"]),
     ("Objects", &["key", "storage-class", "convert", "events", "replication", "import", "rewind"]),
-    ("Disks and nodes", &[
-        "disks", "nodes", "add-disk", "replace-disk", "drain", "remove-disk", "add-node", "remove-node",
-        "rebalance", "set-weight",
-    ]),
     ("Checks and recovery", &[
         "alerts", "repair", "scrub", "census", "fsck", "what-if", "backup", "accept-place", "restore",
         "restore-metadata", "promote", "collector", "clock",
     ]),
-    ("Cluster maintenance", &[
-        "prepare-stop", "upgrade-without", "ca", "groups", "placement-groups", "move-group", "add-groups",
-        "transfer-leader",
-    ]),
+    ("Clusters", &["node", "rebalance", "ca", "metadata-group", "placement-group"]),
     ("Test servers", &["reset", "faults"]),
-];
-
-/// Commands of `mc`, `mc admin` and the AWS CLI, each with its counterpart. The first match counts.
-#[rustfmt::skip]
-const HABITS: &[(&[&str], &str)] = &[
-    (&["version"], "--version"),
-    (&["info"], "admin status"),
-    (&["heal"], "admin repair"),
-    (&["policy", "attach"], "admin grant"),
-    (&["policy"], "admin iam"),
-    (&["group"], "admin iam"),
-    (&["accesskey"], "admin user key-add"),
-    (&["kms"], "admin key"),
-    (&["replicate"], "admin replication"),
-    (&["decommission"], "admin drain"),
-    (&["scanner"], "admin scrub"),
-    (&["logs"], "admin activity"),
-    (&["du"], "admin bucket usage"),
-    (&["ls"], "admin bucket list"),
-    (&["mb"], "admin bucket create"),
-    (&["rb"], "admin bucket delete"),
-    (&["quota"], "admin bucket quota"),
-    (&["share"], "admin bucket link"),
-    (&["presign"], "admin bucket link"),
-    (&["website"], "admin bucket publish"),
-    (&["anonymous"], "admin bucket publish"),
-    (&["bucket", "ls"], "admin bucket list"),
-    (&["bucket", "info"], "admin bucket usage"),
-    (&["bucket", "rm"], "admin bucket delete"),
-    (&["bucket", "remove"], "admin bucket delete"),
-    (&["bucket", "website"], "admin bucket publish"),
-    (&["user", "ls"], "admin user list"),
-    (&["user", "info"], "admin user show"),
-    (&["user", "rm"], "admin user remove"),
-    (&["user", "disable"], "admin user set NAME --suspended true"),
-    (&["user", "enable"], "admin user set NAME --suspended false"),
-    (&["user", "svcacct"], "admin user key-add"),
 ];
 
 /// Widest help in columns, also on a wider terminal.
@@ -88,40 +46,6 @@ pub(crate) fn command() -> Command {
             "admin" => with_groups(command),
             _ => command,
         })
-}
-
-/// Improves the tips of an error about the command line `words`, which begins with the name of the program.
-pub(crate) fn with_tips(mut error: clap::Error, words: &[OsString]) -> clap::Error {
-    if error.kind() == ErrorKind::UnknownArgument {
-        // Removes clap's tip to write `-- --flag`. A user who followed it would create a directory or a user
-        // named `--flag`.
-        error.remove(ContextKind::Suggested);
-    }
-    if error.kind() == ErrorKind::InvalidSubcommand
-        && let Some(intended) = intended_command(words)
-    {
-        let tip = format!("use '{intended}'").into();
-        error.remove(ContextKind::SuggestedSubcommand);
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip]));
-    }
-    error
-}
-
-/// Returns the right form of a command that lacks `admin`, or that has its name from another program.
-fn intended_command(words: &[OsString]) -> Option<String> {
-    let words: Vec<&str> = words
-        .iter()
-        .skip(1)
-        .map_while(|word| word.to_str())
-        .collect();
-    let typed = words.strip_prefix(&["admin"]).unwrap_or(&words);
-    let habit = HABITS.iter().find(|(habit, _)| typed.starts_with(habit));
-    let lacks_admin = words
-        .first()
-        .filter(|name| AdminCommand::has_subcommand(name));
-    habit
-        .map(|(_, intended)| format!("cairn {intended}"))
-        .or_else(|| lacks_admin.map(|name| format!("cairn admin {name}")))
 }
 
 /// Adds the examples and the fields of `--json` to all commands below `path`, such as `cairn admin`.
@@ -192,11 +116,13 @@ fn with_groups(admin: Command) -> Command {
         .help_template(format!(
             "{template}{header}Options:{header:#}\n{{options}}{{after-help}}"
         ))
-        .after_help("`cairn admin COMMAND --help` shows the options of a command, and examples.")
+        .after_help("A noun alone, such as `disk`, shows its state. `cairn admin COMMAND --help` shows verbs, options and examples.")
 }
 
 #[cfg(test)]
 mod tests {
+    use std::ffi::OsString;
+
     use super::*;
 
     fn parse(line: &str) -> Result<Arguments, clap::Error> {
@@ -283,26 +209,13 @@ mod tests {
     }
 
     #[test]
-    fn misplaced_command_fails_and_names_the_right_one() {
-        for (line, intended) in [
-            ("cairn status", "cairn admin status"),
-            ("cairn user list", "cairn admin user"),
-            ("cairn version", "cairn --version"),
-            ("cairn admin info", "cairn admin status"),
-            ("minio admin info local", "cairn admin status"),
-            ("cairn admin heal local", "cairn admin repair"),
-            ("cairn admin user info alice", "cairn admin user show"),
-            ("cairn rb photos", "cairn admin bucket delete"),
-        ] {
-            let error = parse(line).unwrap_err();
-            assert_eq!(error.exit_code(), 2, "{line}");
-            let tip = format!("tip: use '{intended}'");
-            assert!(error.to_string().contains(&tip), "{line}: {error}");
+    fn noun_alone_runs_its_default_verb() {
+        let needs_verb = ["cairn admin iam", "cairn admin ca", "cairn admin what-if"];
+        for (path, noun) in descendants(&command(), "cairn") {
+            if path != "cairn admin" && noun.has_subcommands() && !needs_verb.contains(&&*path) {
+                assert!(parse(&path).is_ok(), "{path}");
+            }
         }
-        for line in ["cairn amdin", "cairn admin user lsit"] {
-            assert!(!printed(line).contains("tip: use"), "{line}");
-        }
-        assert!(parse("minio server status").is_ok());
     }
 
     #[test]

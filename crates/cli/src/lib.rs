@@ -5,8 +5,9 @@
 //!
 //! # Modules
 //!
-//! - `arguments` defines all commands and flags. Their doc comments are the help texts.
-//! - `help` adds examples, groups of commands and hints to the help.
+//! - `arguments` defines all commands and flags. Their doc comments are the help texts. Its child
+//!   `released` has the spellings of earlier releases.
+//! - `help` adds examples, groups of commands and tips to the help.
 //! - `manual` generates manual pages and shell completions.
 //! - `configure` builds the configuration of a single server from its flags and all other sources.
 //! - `operator` runs `cairn healthcheck` and the commands of `cairn admin`, and prints their

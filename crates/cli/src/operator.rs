@@ -1,8 +1,8 @@
 //! Commands for operators: `cairn healthcheck` and `cairn admin`.
 
+pub(crate) mod access_keys;
 pub(crate) mod accounts;
 mod activity;
-pub(crate) mod add_groups;
 pub(crate) mod alerts;
 pub(crate) mod backup;
 pub(crate) mod buckets;
@@ -19,17 +19,18 @@ pub(crate) mod grants;
 mod history;
 pub(crate) mod iam;
 pub(crate) mod import;
-pub(crate) mod key_terms;
+mod key_terms;
 pub(crate) mod keys;
 pub(crate) mod log_level;
-pub(crate) mod move_group;
+pub(crate) mod metadata_groups;
+pub(crate) mod nodes;
 mod progress;
 mod provision;
 pub(crate) mod quotas;
 pub(crate) mod rebalance;
 pub(crate) mod repair;
 pub(crate) mod replication;
-mod reports;
+pub(crate) mod reports;
 pub(crate) mod requests;
 mod restore;
 pub(crate) mod rewind;
@@ -40,7 +41,7 @@ pub(crate) mod stop;
 pub(crate) mod storage_classes;
 pub(crate) mod top;
 pub(crate) mod trace;
-mod users;
+pub(crate) mod users;
 pub(crate) mod wait;
 pub(crate) mod watch;
 
@@ -51,7 +52,7 @@ use std::process::ExitCode;
 use std::str::FromStr;
 
 use anyhow::{Context, Result, bail};
-use cairn_admin::listener::api::{self, LeaderTransfer, NodeReference};
+use cairn_admin::listener::api;
 use cairn_admin::manage::ChangeResult;
 use cairn_admin_api::peer::{AdminClient, CommandError, check_healthy, check_ready};
 use cairn_admin_api::printable;
@@ -69,7 +70,6 @@ use crate::{ca, cluster_file};
 
 use status::FullStatus;
 pub use status::safety::safety_lines;
-use status::tables::{disks_table, groups_text, nodes_text};
 
 /// Exit code if a command has found problems, or if its wait has timed out.
 const EXIT_PROBLEMS: u8 = 2;
@@ -123,6 +123,9 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
     // Not called for `ca`, which must work without any configuration.
     let json = arguments.json;
     let cli = || client(&arguments.target).map(|api| Cli { api, json });
+    if arguments.wait.wait {
+        arguments.wait.await_start(&cli()?)?;
+    }
     match &arguments.command {
         AdminCommand::Status { all } => {
             let status = fetch(&cli()?)?;
@@ -139,50 +142,23 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::Census(arguments) => return census::run(&cli()?, arguments),
         AdminCommand::Fsck(arguments) => return census::fsck(&cli()?, arguments),
         AdminCommand::WhatIf(command) => return census::forecast(&cli()?, command),
-        AdminCommand::Nodes => {
-            let status = fetch(&cli()?)?;
-            print(json, &status.nodes, || nodes_text(&status))?;
+        AdminCommand::Disk { command } => return disks::run(&cli()?, command.as_ref()),
+        AdminCommand::Node { command } => {
+            return nodes::run(&cli()?, command.as_ref(), &arguments.target);
         }
-        AdminCommand::Disks => {
-            let status = fetch(&cli()?)?;
-            print(json, &status.disks, || disks_table(&status, &status.disks))?;
-        }
-        AdminCommand::Groups => {
-            let status = fetch(&cli()?)?;
-            print(json, &status.groups, || groups_text(&status))?;
-        }
-        AdminCommand::PlacementGroups => reports::placement_groups(&cli()?)?,
+        AdminCommand::MetadataGroup { command } => metadata_groups::run(&cli()?, command.as_ref())?,
+        AdminCommand::PlacementGroup {
+            command: None | Some(reports::PlacementGroupCommand::List),
+        } => reports::placement_groups(&cli()?)?,
         AdminCommand::Capacity => reports::capacity(&cli()?)?,
         AdminCommand::Activity => activity::run(&cli()?)?,
         AdminCommand::Top(top) => top::run(&cli()?, top)?,
         AdminCommand::Requests(search) => requests::run(&cli()?, search)?,
         AdminCommand::Trace(trace) => trace::run(&cli()?, trace)?,
         AdminCommand::LogLevel(level) => return log_level::run(&cli()?, level),
-        AdminCommand::AddNode { name } => {
-            let node = name.clone();
-            change(&cli()?, api::ADD_NODE, &NodeReference { node })?;
-        }
-        AdminCommand::RemoveNode(node) => return drain::remove_node(&cli()?, node),
-        AdminCommand::AddDisk(disk) => disks::add(&cli()?, disk)?,
-        AdminCommand::ReplaceDisk(disk) => disks::replace(&cli()?, disk)?,
         AdminCommand::Scrub { command } => return scrub::run(&cli()?, *command),
-        AdminCommand::RemoveDisk(disks) => return drain::remove_disk(&cli()?, disks),
-        AdminCommand::Drain(disks) => return drain::drain(&cli()?, disks),
-        AdminCommand::SetWeight(weight) => return rebalance::set_weight(&cli()?, weight),
         AdminCommand::Rebalance(command) => return rebalance::run(&cli()?, command),
         AdminCommand::Repair(command) => return repair::run(&cli()?, command),
-        AdminCommand::UpgradeWithout { name } => {
-            let node = name.clone();
-            change(&cli()?, api::UPGRADE_WITHOUT, &NodeReference { node })?;
-        }
-        AdminCommand::PrepareStop(stop) => {
-            if arguments.target.cluster.is_some() {
-                bail!(
-                    "prepare-stop concerns one process: name it with --config or --console-address, and leave out --cluster"
-                );
-            }
-            return stop::run(&cli()?, stop);
-        }
         AdminCommand::Convert(convert) => return convert::run(&cli()?, convert),
         AdminCommand::Backup(backup) => return backup::run(&cli()?, backup),
         AdminCommand::Restore(wait) => return restore::run(&cli()?, wait),
@@ -195,34 +171,26 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::Grant(grant) => grants::grant(&cli()?, grant)?,
         AdminCommand::Revoke(revoke) => grants::revoke(&cli()?, revoke)?,
         AdminCommand::Access(access) => grants::list(&cli()?, access)?,
-        AdminCommand::User(command) => users::run(&cli()?, command)?,
-        AdminCommand::Account(command) => accounts::run(&cli()?, command)?,
+        AdminCommand::User { command } => users::run(&cli()?, command.as_ref())?,
+        AdminCommand::AccessKey { command } => access_keys::run(&cli()?, command.as_ref())?,
+        AdminCommand::Account { command } => accounts::run(&cli()?, command.as_ref())?,
         AdminCommand::Iam(command) => iam::run(&cli()?, command)?,
         AdminCommand::Explain(question) => return explain::run(&cli()?, question),
-        AdminCommand::Key(command) => return keys::run(&cli()?, command),
-        AdminCommand::StorageClass(command) => storage_classes::run(&cli()?, command)?,
-        AdminCommand::Bucket(command) => buckets::run(&cli()?, command)?,
-        AdminCommand::Events(command) => events::run(&cli()?, command)?,
-        AdminCommand::Replication(command) => return replication::run(&cli()?, command),
+        AdminCommand::Key { command } => return keys::run(&cli()?, command.as_ref()),
+        AdminCommand::StorageClass { command } => storage_classes::run(&cli()?, command.as_ref())?,
+        AdminCommand::Bucket { command } => return buckets::run(&cli()?, command.as_ref()),
+        AdminCommand::Events { command } => events::run(&cli()?, command.as_ref())?,
+        AdminCommand::Replication { command } => {
+            return replication::run(&cli()?, command.as_ref());
+        }
         AdminCommand::Rewind(arguments) => return rewind::run(&cli()?, arguments),
         AdminCommand::Provision { file } => provision::run(&cli()?, file)?,
-        AdminCommand::Import(command) => return import::run(&cli()?, command),
+        AdminCommand::Import { command } => return import::run(&cli()?, command.as_ref()),
         AdminCommand::Alerts { command } => return alerts::run(&cli()?, *command),
         AdminCommand::Clock { command } => clock::run(&cli()?, command.as_ref())?,
         AdminCommand::Collector { action } => collector::run(&cli()?, *action)?,
         AdminCommand::Reset => controls::reset(&cli()?)?,
         AdminCommand::Faults(arguments) => controls::faults(&cli()?, arguments, server)?,
-        AdminCommand::AddGroups(groups) => add_groups::run(&cli()?, groups)?,
-        AdminCommand::MoveGroup(group) => move_group::run(&cli()?, group)?,
-        AdminCommand::TransferLeader { group, name } => {
-            let group = *group;
-            let node = name.clone();
-            change(
-                &cli()?,
-                api::TRANSFER_LEADER,
-                &LeaderTransfer { group, node },
-            )?;
-        }
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -1,14 +1,18 @@
-//! `cairn admin bucket link` and `delete`. `websites` has `publish`.
+//! `cairn admin bucket link`, `delete`, `show`, `expire`, `public` and `private`. `websites` has `publish`.
 
 use std::sync::mpsc;
 use std::thread;
+use std::time::Duration;
 
 use cairn_dev_tests::checksum::md5_base64;
 use cairn_dev_tests::connection::{Connection, Response};
+use cairn_dev_tests::lifecycle::{expire_after, prefix_rule, put_rules};
 use cairn_dev_tests::policy::{document, statement};
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::server::Server;
+use cairn_dev_tests::wait;
 
+use crate::census::run;
 use crate::encryption_keys::{admin_json, assert_refused};
 use crate::fixture::{BUCKET, one_disk_server};
 
@@ -55,6 +59,89 @@ fn link_opens_one_object_without_the_root_key_until_the_sessions_end() {
 
     admin_json(&server, &["key", "rotate", "cairn/identity"]);
     assert_ne!(follow(&server, "GET", &download, "").status, 200);
+}
+
+#[test]
+fn expiry_counts_the_due_objects_first_and_keeps_other_rules() {
+    let (_scratch, server) = one_disk_server("bucket-expire", &[("CAIRN_LIFECYCLE_DAY", "100ms")]);
+    let root = server.root();
+    let has = |key| root.send(Request::key("HEAD", BUCKET, key)).status == 200;
+    let rules = || run(&server, "bucket show bucket", 0)["rules"].clone();
+    run(&server, "bucket create bucket", 0);
+    for key in ["tmp/a", "tmp/b", "tmp-kept"] {
+        root.send(Request::key("PUT", BUCKET, key).body("123")).ok();
+    }
+    let other = prefix_rule("tmp/logs/", &expire_after(50_000));
+    root.send(put_rules(BUCKET, &[other])).ok();
+    let before = rules();
+
+    let long = run(&server, "bucket expire bucket/tmp --days 90000", 0);
+    assert_eq!([&long["objects"], &long["due_objects"]], [2, 0]);
+    assert_eq!(long["sooner_rules"][0], before[0]["id"]);
+    assert!(wait::until(Duration::from_secs(10), || {
+        run(&server, "bucket expire bucket/tmp --days 1 --dry-run", 0)["due_bytes"] == 6
+    }));
+    let short = ["bucket", "expire", "bucket/tmp", "--days", "1"];
+    assert_refused(&server, &short, "would delete 2 of the 2 objects");
+    assert_eq!(rules()[1]["description"], "tmp/*: expire after 90000 days");
+
+    admin_json(&server, &[&short[..], &["--confirm", BUCKET]].concat());
+    assert!(wait::until(Duration::from_mins(1), || {
+        !has("tmp/a") && !has("tmp/b")
+    }));
+    assert!(has("tmp-kept"));
+    run(&server, "bucket expire bucket/tmp --clear", 0);
+    assert_eq!(rules(), before);
+}
+
+#[test]
+fn private_ends_every_kind_of_public_access_and_restores_the_block() {
+    let blocked = [("CAIRN_S3_BLOCK_PUBLIC_ACCESS", "true")];
+    let (_scratch, server) = one_disk_server("bucket-public", &blocked);
+    let root = server.root();
+    let setting = |method, name| Request::new(method, "/bucket").query(name, "");
+    let statuses = || {
+        ["press/a", "press-b", "acl"].map(|key| {
+            let url = format!("http://{}/bucket/{key}", server.options().s3);
+            follow(&server, "GET", &url, "").status
+        })
+    };
+    run(&server, "bucket create bucket", 0);
+    for key in ["press/a", "press-b", "acl"] {
+        root.send(Request::key("PUT", BUCKET, key).body("x")).ok();
+    }
+
+    let open = ["bucket", "public", "bucket/press"];
+    assert_refused(&server, &open, "add --lift-block");
+    run(&server, "bucket public bucket --lift-block --dry-run", 0);
+    run(&server, "bucket public bucket/press --lift-block", 0);
+    assert_eq!(statuses(), [200, 403, 403]);
+    let shown = server.admin(&["bucket", "show", BUCKET]).stdout;
+    assert!(shown.contains("can read bucket/press/*"), "{shown}");
+    let folder = ["bucket", "private", "bucket/press"];
+    assert_refused(&server, &folder, "closes a whole bucket");
+    assert_eq!(
+        run(&server, "bucket private bucket", 0)["restores_block"],
+        true
+    );
+    assert_eq!(statuses(), [403; 3]);
+    assert_refused(&server, &open, "add --lift-block");
+
+    root.send(setting("DELETE", "publicAccessBlock"));
+    root.send(setting("DELETE", "ownershipControls"));
+    let public_acl = Request::key("PUT", BUCKET, "acl").header("x-amz-acl", "public-read");
+    root.send(public_acl.body("x")).ok();
+    let everybody = |keys: &str| {
+        let objects = format!("arn:aws:s3:::bucket/{keys}");
+        statement("Allow", "s3:GetObject", &objects) + ",'Principal':'*'"
+    };
+    let local = ",'Condition':{'IpAddress':{'aws:SourceIp':'127.0.0.0/24'}}";
+    let statements = [everybody("press/*"), everybody("press-*") + local];
+    root.put_bucket_policy(BUCKET, &document(&statements));
+    assert_eq!(statuses(), [200; 3]);
+    let closed = run(&server, "bucket private bucket", 2);
+    assert_eq!(statuses(), [403, 200, 403]);
+    assert_eq!(closed["remaining"][0]["paths"][0], "press-*");
 }
 
 #[test]

@@ -27,6 +27,14 @@ const BLOB_LEN: usize = 100_000;
 const UNDER_REPLICATED: &str = "cairn_cluster_under_replicated_versions";
 
 #[test]
+fn wait_outlasts_the_start_of_the_server() {
+    let scratch = Scratch::new("census-start");
+    let server = Server::spawn(&Options::new(&scratch, scratch.disks(1))).unwrap();
+    let waited = server.admin(&["census", "--wait"]);
+    assert!(waited.status.success(), "{}", waited.stderr);
+}
+
+#[test]
 fn lost_disks_are_counted_by_version_until_they_are_repaired() {
     let (_scratch, options) = six_disks_without_narrow_blobs("census-lost");
     let server = Server::start(&options);

@@ -16,6 +16,9 @@ pub const INDEX: &str = "index.html";
 /// `Sid` of a website's statement. The names of the `BLOCKS` that were lifted for it follow.
 const SID: &str = "CairnWebsite";
 
+/// `Sid` of a public folder's statement for which `BLOCKS` were lifted. Their names follow.
+const FOLDER_SID: &str = "CairnPublic";
+
 /// Members of the public access block that stand in the way of a public policy.
 const BLOCKS: [&str; 2] = ["BlockPublicPolicy", "RestrictPublicBuckets"];
 
@@ -29,7 +32,7 @@ pub enum Obstacle {
     OldVersion,
     /// The public access block also holds back other statements.
     #[error(
-        "a website needs the public access block lifted, but then other public statements of the bucket policy would take effect too: remove them first; `cairn admin access BUCKET` lists who has access"
+        "this needs the public access block lifted, but then other public statements of the bucket policy would take effect too: remove them first; `cairn admin access BUCKET` lists who has access"
     )]
     DormantStatements,
 }
@@ -44,29 +47,29 @@ pub struct SitePolicy<'a> {
     others: Value,
 }
 
-/// Settings with which everybody can read a website.
+/// Settings with which everybody can read a website or a folder.
 pub struct Opening {
-    /// Policy with the website's statement.
+    /// Policy with the public statement.
     pub policy: Value,
     /// Members of the public access block that must be off, by their names in S3.
+    pub lifted: Vec<&'static str>,
+}
+
+/// Settings with which no statement of a policy is public.
+pub struct Closing {
+    /// Policy without the public statements.
+    pub policy: Value,
+    /// Statements that were public.
+    pub removed: Vec<Value>,
+    /// Members of the public access block that were lifted for those, by their names in S3.
     pub lifted: Vec<&'static str>,
 }
 
 impl<'a> SitePolicy<'a> {
     /// Finds the website's statement by its `Sid`.
     pub fn new(bucket: &'a BucketName, policy: &Value) -> Self {
-        let (own, others): (Vec<_>, Vec<_>) = statements(policy)
-            .iter()
-            .cloned()
-            .partition(|statement| own_sid(statement).is_some());
-        let others = if others.is_empty() {
-            Value::Null
-        } else if own.is_empty() {
-            policy.clone()
-        } else {
-            with_member(policy.clone(), "Statement", others.into())
-        };
-        let sid = own.first().and_then(own_sid);
+        let (own, others) = split(policy, |statement| sid_after(SID, statement).is_some());
+        let sid = own.first().and_then(|statement| sid_after(SID, statement));
         Self {
             bucket,
             sid: sid.map(str::to_owned),
@@ -103,12 +106,7 @@ impl<'a> SitePolicy<'a> {
         if block.restrict_public_buckets && self.has_public_others() {
             return Err(Obstacle::DormantStatements);
         }
-        let earlier = self.lifted_blocks();
-        let lifted: Vec<_> = BLOCKS
-            .into_iter()
-            .zip([block.block_public_policy, block.restrict_public_buckets])
-            .filter_map(|(name, is_set)| (is_set || earlier.contains(&name)).then_some(name))
-            .collect();
+        let lifted = blocks_to_lift(block, &self.lifted_blocks());
         let sid = [SID, &lifted.concat()].concat();
         let statement = site_statement(self.bucket, &sid);
         Ok(Opening {
@@ -127,9 +125,7 @@ impl<'a> SitePolicy<'a> {
     }
 
     fn lifted_blocks(&self) -> Vec<&'static str> {
-        let sid = self.sid.as_deref().unwrap_or_default();
-        let names = BLOCKS.into_iter();
-        names.filter(|name| sid.contains(name)).collect()
+        blocks_in(self.sid.as_deref().unwrap_or_default())
     }
 }
 
@@ -143,6 +139,51 @@ pub fn with_public_prefix(
     prefix: &str,
 ) -> Result<Value, Obstacle> {
     with_statement(policy, public_read(bucket, prefix))
+}
+
+/// Like [`with_public_prefix`], for a bucket whose current block is `block`. The statement remembers what is lifted.
+///
+/// # Errors
+/// See [`Obstacle`].
+pub fn open_prefix(
+    policy: &Value,
+    bucket: &BucketName,
+    prefix: &str,
+    block: PublicAccessBlock,
+) -> Result<Opening, Obstacle> {
+    let plain = public_read(bucket, prefix);
+    let with_sid = |sid: &str| with_member(plain.clone(), "Sid", sid.into());
+    let (own, others) = split(policy, |statement| {
+        *statement == plain
+            || sid_after(FOLDER_SID, statement).is_some_and(|sid| *statement == with_sid(sid))
+    });
+    if block.restrict_public_buckets && is_public(bucket, &others) {
+        return Err(Obstacle::DormantStatements);
+    }
+    let lifted = blocks_to_lift(block, &remembered_blocks(&own));
+    let statement = if lifted.is_empty() {
+        plain.clone()
+    } else {
+        with_sid(&[FOLDER_SID, &lifted.concat()].concat())
+    };
+    let is_stored = own == std::slice::from_ref(&statement);
+    Ok(Opening {
+        policy: with_statement(if is_stored { policy } else { &others }, statement)?,
+        lifted,
+    })
+}
+
+/// Removes every statement that is public, whoever has written it.
+pub fn close(policy: &Value, bucket: &BucketName) -> Closing {
+    let (removed, others) = split(policy, |statement| {
+        let alone = with_member(policy.clone(), "Statement", json!([statement]));
+        is_public(bucket, &alone)
+    });
+    Closing {
+        policy: others,
+        lifted: remembered_blocks(&removed),
+        removed,
+    }
 }
 
 /// Whether a policy grants anything to everybody; `false` if it is not valid.
@@ -204,11 +245,47 @@ fn statements(policy: &Value) -> &[Value] {
     }
 }
 
-/// Returns the `Sid` of a statement if it is that of a website.
-fn own_sid(statement: &Value) -> Option<&str> {
+/// Returns the selected statements, and the policy without them.
+fn split(policy: &Value, is_selected: impl Fn(&Value) -> bool) -> (Vec<Value>, Value) {
+    let (selected, others): (Vec<_>, Vec<_>) =
+        statements(policy).iter().cloned().partition(is_selected);
+    let others = if others.is_empty() {
+        Value::Null
+    } else if selected.is_empty() {
+        policy.clone()
+    } else {
+        with_member(policy.clone(), "Statement", others.into())
+    };
+    (selected, others)
+}
+
+/// Returns the `Sid` of a statement if it consists of `start` and names of `BLOCKS`.
+fn sid_after<'a>(start: &str, statement: &'a Value) -> Option<&'a str> {
     let sid = statement.get("Sid")?.as_str()?;
     let without = |rest: String, name: &&str| rest.replace(name, "");
-    (BLOCKS.iter().fold(sid.to_owned(), without) == SID).then_some(sid)
+    (BLOCKS.iter().fold(sid.to_owned(), without) == start).then_some(sid)
+}
+
+fn blocks_in(sid: &str) -> Vec<&'static str> {
+    let names = BLOCKS.into_iter();
+    names.filter(|name| sid.contains(name)).collect()
+}
+
+/// Returns the members of the block that were lifted for any of these statements.
+fn remembered_blocks(statements: &[Value]) -> Vec<&'static str> {
+    let sids = statements.iter().filter_map(|statement| {
+        sid_after(SID, statement).or_else(|| sid_after(FOLDER_SID, statement))
+    });
+    blocks_in(&sids.collect::<String>())
+}
+
+/// Returns the members of the block that are on, or were lifted `earlier`.
+fn blocks_to_lift(block: PublicAccessBlock, earlier: &[&str]) -> Vec<&'static str> {
+    BLOCKS
+        .into_iter()
+        .zip([block.block_public_policy, block.restrict_public_buckets])
+        .filter_map(|(name, is_set)| (is_set || earlier.contains(&name)).then_some(name))
+        .collect()
 }
 
 #[cfg(test)]
@@ -248,6 +325,33 @@ mod tests {
         assert!(open.is_open() && open.others().is_null());
         let restored = with_blocks(lifted, &open.blocks_to_restore(), true);
         assert_eq!(restored, PublicAccessBlock::ALL);
+    }
+
+    #[test]
+    fn folder_remembers_the_blocks_that_it_has_lifted_also_if_it_is_opened_again() {
+        let name = bucket();
+        let first = open_prefix(&Value::Null, &name, "a/", PublicAccessBlock::ALL).unwrap();
+        let lifted = with_blocks(PublicAccessBlock::ALL, &first.lifted, false);
+        for block in [PublicAccessBlock::ALL, lifted] {
+            let again = open_prefix(&first.policy, &name, "a/", block).unwrap();
+            assert_eq!(again.policy, first.policy);
+        }
+        let second = open_prefix(&first.policy, &name, "b/", lifted).unwrap();
+        let closing = close(&second.policy, &name);
+        assert!(closing.policy.is_null() && closing.removed.len() == 2);
+        assert_eq!(closing.lifted, BLOCKS);
+    }
+
+    #[test]
+    fn closing_removes_only_the_public_statements() {
+        let everything = with_member(public_read(&bucket(), ""), "Action", "s3:*".into());
+        let denial = with_member(public_read(&bucket(), "a/"), "Effect", "Deny".into());
+        let user = json!({"AWS": "arn:aws:iam::000000000000:user/ann"});
+        let personal = with_member(public_read(&bucket(), ""), "Principal", user);
+        let policy = json!({"Version": VERSION, "Statement": [denial, everything, personal]});
+        let closing = close(&policy, &bucket());
+        assert_eq!(closing.removed, [everything]);
+        assert_eq!(closing.policy["Statement"], json!([denial, personal]));
     }
 
     #[test]

@@ -42,6 +42,7 @@ pub struct StoredChange {
     pub who: Person,
     /// Whether the person had no grant for the location, or another one.
     pub is_changed: bool,
+    is_new_user: bool,
     replaced: Vec<Entry>,
     key: Option<KeyPair>,
 }
@@ -73,6 +74,7 @@ impl Grants {
             let given = Entry::by_name(location.bucket.as_str(), &location.folder, level);
             Ok(Granted {
                 grant: listed.cloned().unwrap_or_else(|| given.row(&change.who)),
+                is_new_user: change.is_new_user,
                 previous: change.replaced.iter().map(|entry| entry.level).max(),
                 key: change.key.map(|pair| NewKey {
                     access_key: pair.id.to_string(),
@@ -277,6 +279,7 @@ impl Grants {
         Ok(who.map(|who| StoredChange {
             who,
             is_changed: true,
+            is_new_user: true,
             replaced: Vec::new(),
             key: Some(pair),
         }))
@@ -318,6 +321,7 @@ impl Grants {
         Ok(StoredChange {
             who: holder.person(directory),
             is_changed: replaced != std::slice::from_ref(&gift.entry),
+            is_new_user: false,
             replaced,
             key: pair.filter(|_| has_new_key),
         })
@@ -350,6 +354,7 @@ impl Grants {
                 .iter()
                 .map(|entry| entry.level)
                 .ne([gift.entry.level]),
+            is_new_user: false,
             replaced,
             key: None,
         })

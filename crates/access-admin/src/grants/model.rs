@@ -216,6 +216,9 @@ pub struct NewKey {
 pub struct Granted {
     /// New row of the list.
     pub grant: Grant,
+    /// Whether the user was created together with the grant.
+    #[serde(default)]
+    pub is_new_user: bool,
     /// Level of the grant that the new one has replaced.
     pub previous: Option<Level>,
     /// Key of a user who had none.

@@ -1,14 +1,42 @@
-//! Changes of the users that the IAM API has created. Results name such a user by its ARN.
+//! Creation and changes of IAM users. Results name such a user by its ARN.
 
 use cairn_admin_api::ChangeError;
-use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityError, Transaction, User};
+use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityError, Kind, Transaction, User};
 use cairn_policy::CanonicalId;
 use futures::future::BoxFuture;
 
 use super::subject::is_iam;
-use super::{Subject, UserChangeResult, UserEdit, Users};
+use super::{NewKey, Subject, UserChangeResult, UserEdit, Users};
+use crate::grants::check_name;
 
 impl Users {
+    /// Creates the IAM user that `new` names in the default account, with that access key and no permissions. Stores
+    /// both or neither.
+    ///
+    /// # Errors
+    /// All kinds of `ChangeError`.
+    pub fn create_iam<'a>(
+        &'a self,
+        new: &'a NewKey,
+    ) -> BoxFuture<'a, Result<UserChangeResult, ChangeError>> {
+        Box::pin(async move {
+            let name = new.id.as_str();
+            check_name(Kind::User, name)?;
+            let pair = self.key_pair(new.access_key.as_deref(), new.secret_key.as_deref())?;
+            let directory = self.directory().await?;
+            self.check_master_key(&directory)?;
+            let creating = self.service.change_without_barrier(|transaction| {
+                let user: User = transaction.create(DEFAULT_ACCOUNT, name, "/");
+                let arn = transaction.directory().arn(&user);
+                transaction.add_key_with_terms(user, &pair, new.terms.to_stored())?;
+                Ok::<_, ChangeError>(arn)
+            });
+            let arn = creating.await?;
+            let text = format!("created user {name}");
+            Ok(UserChangeResult::with_new_key(&arn, &pair, &text))
+        })
+    }
+
     /// Deletes all that the IAM API has stored, in all accounts. Standalone users and the roots of accounts stay,
     /// with their access keys that have no terms. Returns whether there was anything to delete.
     ///

@@ -24,10 +24,11 @@ use crate::commands::census::{self, outlook, strays};
 use crate::commands::feeds::{self, cursor, limits};
 use crate::commands::keys::{self, reseal};
 use crate::commands::{
-    Admin, access, accounts, activity, add_groups, alerting, backup, bucket_deletion, clock,
-    convert, disks, drain, events, explain, history, iam, import, links, log_level, move_group,
-    orphan_collector, partial_restore, placement, quotas, rebalance, removal, repair, replication,
-    requests, restore, rewind, scrub, storage_classes, top, upgrade_without, usage, website,
+    Admin, access, accounts, activity, add_groups, alerting, backup, bucket_deletion,
+    bucket_overview, clock, convert, disks, drain, events, expiry, explain, history, iam, import,
+    links, log_level, move_group, orphan_collector, partial_restore, placement, public_access,
+    quotas, rebalance, removal, repair, replication, requests, restore, rewind, scrub,
+    storage_classes, top, upgrade_without, usage, website,
 };
 use crate::manage::ChangeResult;
 
@@ -227,6 +228,7 @@ endpoints! {
         Top = top::PATH => top::show(admin, read(body)?),
         OwnTop = top::PROCESS_PATH => std::future::ready(top::own(admin, read(body)?)),
         FinishImport = import::FINISH_PATH => import::finish(admin),
+        CreateUser = users::CREATE_USER => change_user(admin, Change::CreateUser, path, body),
         AddUser = users::ADD_USER => change_user(admin, Change::Add(User), path, body),
         EditUser = users::EDIT_USER => change_user(admin, Change::Edit(User), path, body),
         RemoveUser = users::REMOVE_USER => change_user(admin, Change::RemoveUser, path, body),
@@ -290,6 +292,11 @@ endpoints! {
         ChangeScrub = scrub::CHANGE_PATH => scrub::change(admin, read(body)?),
         MapStorageClass = storage_classes::MAP_PATH => storage_classes::map(admin, read(body)?),
         BucketUsage = usage::BUCKET_PATH => usage::bucket(admin, read(body)?),
+        ShowBucket = bucket_overview::PATH => bucket_overview::show(admin, read(body)?),
+        ChangeExpiry = expiry::CHANGE_PATH => expiry::change(admin, read(body)?),
+        CountDue = expiry::COUNT_PATH => expiry::count(admin, read(body)?),
+        MakePublic = public_access::OPEN_PATH => public_access::open(admin, read(body)?),
+        MakePrivate = public_access::CLOSE_PATH => public_access::close(admin, read(body)?),
         ReviewBucketDeletion = bucket_deletion::REVIEW_PATH => bucket_deletion::review(admin, read(body)?),
         DeleteBucket = bucket_deletion::STEP_PATH => bucket_deletion::step(admin, read(body)?),
         Link = links::PATH => links::create(admin, read(body)?),

@@ -10,6 +10,8 @@ use crate::commands::Admin;
 /// Path that lists the users.
 pub const USERS: &str = "/admin/v1/users";
 
+/// Path that creates an IAM user of the default account, with an access key.
+pub const CREATE_USER: &str = "/admin/v1/create-user";
 /// Path that creates a standalone user.
 pub const ADD_USER: &str = "/admin/v1/add-user";
 /// Path that changes, suspends or resumes a user.
@@ -49,6 +51,7 @@ pub struct KeyReference {
 /// Change of users, accounts or access keys.
 #[derive(Clone, Copy)]
 pub(super) enum Change {
+    CreateUser,
     Add(Subject),
     Edit(Subject),
     RemoveUser,
@@ -66,6 +69,7 @@ impl Change {
     ) -> Result<UserChangeResult, ErrorResponse> {
         let users = &admin.access.users;
         let done = match self {
+            Self::CreateUser => users.create_iam(&read(body)?).await,
             Self::Add(subject) => {
                 if subject == Subject::Account {
                     admin.manager.require_format(IDENTITY_VERSION).await?;

@@ -1,17 +1,16 @@
 //! `cairn admin account`.
 
 use anyhow::Result;
-use cairn_access_admin::users::{Subject, Terms, UserEdit, UserSpec};
+use cairn_access_admin::users::{Subject, UserEdit, UserSpec};
 use cairn_admin::accounts::{Account, LIST_PATH};
-use cairn_admin::listener::users::{
-    ADD_ACCOUNT, ADD_ACCOUNT_KEY, EDIT_ACCOUNT, REMOVE_ACCOUNT, UserReference,
-};
+use cairn_admin::listener::users::{ADD_ACCOUNT, EDIT_ACCOUNT, REMOVE_ACCOUNT, UserReference};
 use clap::Subcommand;
 
+use super::access_keys::KeyArguments;
 use super::quotas::{self, QuotaArguments};
-use super::users::{add_key, change, key_ids, remove_key, secret, state};
+use super::users::{change, key_ids, state};
 use super::{Cli, request};
-use crate::arguments::{KeyArguments, parse_boolean};
+use crate::arguments::parse_boolean;
 use crate::text::Table;
 
 #[derive(Debug, Subcommand)]
@@ -19,7 +18,7 @@ pub(crate) enum AccountCommand {
     /// Create an account with an access key for its root user.
     ///
     /// The secret key is shown only once.
-    Add {
+    Create {
         /// Name of the account, unique in the cluster.
         name: String,
         /// Number of the account in ARNs: 12 digits, or RGW and 17 digits [default: random].
@@ -34,9 +33,9 @@ pub(crate) enum AccountCommand {
         #[command(flatten)]
         key: KeyArguments,
     },
-    /// Show all accounts except the default one.
+    /// Show the accounts (the default).
     ///
-    /// The default account, 000000000000, belongs to the root user.
+    /// Leaves out the account 000000000000, which belongs to the root user.
     List,
     /// Change an account. Only the given options change.
     Set {
@@ -52,26 +51,12 @@ pub(crate) enum AccountCommand {
         #[arg(long, value_name = "true|false", value_parser = parse_boolean)]
         suspended: Option<bool>,
     },
-    /// Remove an account with all its users, groups, roles and policies.
+    /// Delete an account with all its users, groups, roles and policies.
     ///
     /// The account must not own any bucket.
-    Remove {
+    Delete {
         /// Name or number of the account.
         account: String,
-    },
-    /// Create another access key for the root user of an account.
-    ///
-    /// The secret key is shown only once.
-    KeyAdd {
-        /// Name or number of the account.
-        account: String,
-        #[command(flatten)]
-        key: KeyArguments,
-    },
-    /// Remove an access key. All gateways reject it when the command ends.
-    KeyRemove {
-        /// Access key to remove.
-        access_key: String,
     },
     /// Show or change the quota of an account.
     ///
@@ -85,8 +70,8 @@ pub(crate) enum AccountCommand {
 }
 
 /// Runs a subcommand of `cairn admin account`.
-pub(super) fn run(cli: &Cli, command: &AccountCommand) -> Result<()> {
-    match command {
+pub(super) fn run(cli: &Cli, command: Option<&AccountCommand>) -> Result<()> {
+    match command.unwrap_or(&AccountCommand::List) {
         AccountCommand::List => {
             let accounts: Vec<Account> = request(cli.api.get(LIST_PATH))?;
             cli.print(&accounts, || accounts_table(&accounts))
@@ -94,7 +79,7 @@ pub(super) fn run(cli: &Cli, command: &AccountCommand) -> Result<()> {
         AccountCommand::Quota { account, limits } => {
             quotas::run(cli, Subject::Account, account, limits)
         }
-        AccountCommand::Add {
+        AccountCommand::Create {
             name,
             id,
             email,
@@ -106,7 +91,7 @@ pub(super) fn run(cli: &Cli, command: &AccountCommand) -> Result<()> {
                 display_name: Some(name.clone()),
                 email: email.clone(),
                 access_key: key.access_key.clone(),
-                secret_key: secret(key)?,
+                secret_key: key.secret()?,
                 inherits: *inherit,
                 ..UserSpec::default()
             };
@@ -126,16 +111,12 @@ pub(super) fn run(cli: &Cli, command: &AccountCommand) -> Result<()> {
             };
             change(cli, EDIT_ACCOUNT, &body)
         }
-        AccountCommand::Remove { account } => {
+        AccountCommand::Delete { account } => {
             let body = UserReference {
                 id: account.clone(),
             };
             change(cli, REMOVE_ACCOUNT, &body)
         }
-        AccountCommand::KeyAdd { account, key } => {
-            add_key(cli, ADD_ACCOUNT_KEY, account, key, Terms::default())
-        }
-        AccountCommand::KeyRemove { access_key } => remove_key(cli, access_key),
     }
 }
 

@@ -1,12 +1,16 @@
 //! `cairn admin bucket`.
 
 mod delete;
+mod expire;
 mod link;
+mod public;
 mod publish;
+mod show;
 mod site_files;
 
 use std::convert::Infallible;
 use std::fmt;
+use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use cairn_access_admin::buckets::{Bucket, QuotaEdit, ROOT_NAME};
@@ -29,6 +33,17 @@ use crate::text::{Table, Text};
 
 #[derive(Debug, PartialEq, Eq, Subcommand)]
 pub(crate) enum BucketCommand {
+    /// Show all buckets, with owner, size, group and quota (the default).
+    ///
+    /// SIZE is the size of the current objects. STORED also includes older versions and the parts of
+    /// unfinished uploads; the quota applies to this size.
+    List,
+    /// Show a bucket: size, versioning, public access, grants and rules.
+    Show {
+        /// Name of the bucket.
+        #[arg(value_parser = parse_name)]
+        name: String,
+    },
     /// Create a bucket of the root user.
     Create {
         /// Name of the bucket.
@@ -46,6 +61,20 @@ pub(crate) enum BucketCommand {
     /// Grants for the bucket end with it. A version under Object Lock is never deleted. If the command is
     /// interrupted, run it again.
     Delete(delete::DeleteArguments),
+    /// Delete the objects of a bucket or folder when they reach an age.
+    ///
+    /// Sets one lifecycle rule, and keeps the bucket's other rules. The rule also applies to existing objects, so the
+    /// command first counts those that are due. If there are any, it needs --confirm.
+    Expire(expire::ExpireArguments),
+    /// Let everybody download the objects of a bucket or folder, without a key.
+    ///
+    /// Gives no right to list, upload or delete. Adds one statement to the bucket policy, and keeps the others.
+    Public(public::PublicArguments),
+    /// End all public access to a bucket, however it was given.
+    ///
+    /// Removes the public statements of the bucket policy, and prints them. Makes public ACLs ineffective. Signed
+    /// links stay valid. Exits with 2 if callers without a key keep some access, such as from certain addresses.
+    Private(public::PrivateArguments),
     /// Print a link that lets anybody download or upload one object.
     ///
     /// The link is signed with temporary credentials that may do nothing else, so it reveals nothing about the
@@ -64,11 +93,6 @@ pub(crate) enum BucketCommand {
         #[arg(value_parser = parse_name)]
         name: String,
     },
-    /// Show the buckets of all users, with owner, size, group and quota.
-    ///
-    /// SIZE is the size of the current objects. STORED also includes older versions and the parts of
-    /// unfinished uploads; the quota applies to this size.
-    List,
     /// Show the usage of a bucket, and when its quota will be reached.
     ///
     /// Shows the exact usage and its history.
@@ -120,8 +144,12 @@ fn create(cli: &Cli, name: &str, has_versions: bool, has_lock: bool) -> Result<P
 }
 
 /// Runs a subcommand of `cairn admin bucket`.
-pub(super) fn run(cli: &Cli, command: &BucketCommand) -> Result<()> {
-    match command {
+pub(super) fn run(cli: &Cli, command: Option<&BucketCommand>) -> Result<ExitCode> {
+    let outcome = match command.unwrap_or(&BucketCommand::List) {
+        BucketCommand::Show { name } => show::run(cli, name),
+        BucketCommand::Expire(arguments) => expire::run(cli, arguments),
+        BucketCommand::Public(arguments) => public::open(cli, arguments),
+        BucketCommand::Private(arguments) => return public::close(cli, arguments),
         BucketCommand::Create {
             name,
             versioning,
@@ -160,23 +188,26 @@ pub(super) fn run(cli: &Cli, command: &BucketCommand) -> Result<()> {
             let feed: FeedStatus = request(cli.api.post(EDIT_PATH, &edit))?;
             cli.print(&feed, || feed_table(&feed))
         }
-        BucketCommand::Quota { name, limits } => {
-            let changes = limits.edit();
-            let mut edit = QuotaEdit {
-                bucket: name.clone(),
-                bytes: changes.bytes,
-                objects: changes.objects,
-                // Servers of older releases reject this field, so `--clear` sends it only if there is a rate.
-                requests_per_second: changes.requests_per_second.filter(|_| !limits.clear),
-            };
-            let mut bucket: Bucket = request(cli.api.change(api::EDIT_QUOTA, &edit))?;
-            if limits.clear && bucket.quota.requests_per_second.is_some() {
-                edit.requests_per_second = changes.requests_per_second;
-                bucket = request(cli.api.change(api::EDIT_QUOTA, &edit))?;
-            }
-            cli.print(&bucket, || buckets_table(std::slice::from_ref(&bucket)))
-        }
+        BucketCommand::Quota { name, limits } => quota(cli, name, limits),
+    };
+    outcome.map(|()| ExitCode::SUCCESS)
+}
+
+fn quota(cli: &Cli, name: &str, limits: &QuotaArguments) -> Result<()> {
+    let changes = limits.edit();
+    let mut edit = QuotaEdit {
+        bucket: name.to_owned(),
+        bytes: changes.bytes,
+        objects: changes.objects,
+        // Servers of older releases reject this field, so `--clear` sends it only if there is a rate.
+        requests_per_second: changes.requests_per_second.filter(|_| !limits.clear),
+    };
+    let mut bucket: Bucket = request(cli.api.change(api::EDIT_QUOTA, &edit))?;
+    if limits.clear && bucket.quota.requests_per_second.is_some() {
+        edit.requests_per_second = changes.requests_per_second;
+        bucket = request(cli.api.change(api::EDIT_QUOTA, &edit))?;
     }
+    cli.print(&bucket, || buckets_table(std::slice::from_ref(&bucket)))
 }
 
 /// Accepts the name of a bucket also as `s3://name/`.

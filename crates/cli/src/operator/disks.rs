@@ -1,15 +1,42 @@
-//! `cairn admin add-disk` and `cairn admin replace-disk`.
+//! `cairn admin disk`.
 
 use std::io::{self, IsTerminal};
+use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use cairn_admin::disks::{
     ADD_PATH, AddDisk, CHECK_ADD_PATH, CHECK_REPLACE_PATH, DiskChange, DiskCheck, REPLACE_PATH,
     ReplaceDisk,
 };
-use clap::Args;
+use clap::{Args, Subcommand};
 
-use super::{Cli, report_line, request};
+use super::status::tables::disks_table;
+use super::{Cli, drain, fetch, rebalance, report_line, request};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum DiskCommand {
+    /// Show the disks (the default).
+    List,
+    /// Add an empty disk to a running server or storage node.
+    Add(AddDiskArguments),
+    /// Replace a failed or missing disk with an empty one.
+    ///
+    /// The node keeps running. Repair then rebuilds the data of the old disk.
+    Replace(ReplaceDiskArguments),
+    /// Move all data off disks.
+    ///
+    /// No more data is written to them. The command is refused if the other disks cannot take the data. The data of
+    /// a disk that is down is rebuilt at once, without the delay of the setting `cluster.away_grace`.
+    Drain(drain::DrainArguments),
+    /// Remove disks from the server or cluster permanently.
+    ///
+    /// With --wait, their data is first moved to other disks.
+    Remove(drain::RemoveDiskArguments),
+    /// Make a disk, or all disks of a node, hold more or less data.
+    ///
+    /// By default, each disk holds data in proportion to its capacity.
+    Weight(rebalance::WeightArguments),
+}
 
 /// Arguments of `cairn admin add-disk`.
 #[derive(Debug, Args)]
@@ -38,7 +65,23 @@ pub(crate) struct ReplaceDiskArguments {
     dry_run: bool,
 }
 
-pub(super) fn add(cli: &Cli, arguments: &AddDiskArguments) -> Result<()> {
+/// Runs a subcommand of `cairn admin disk`.
+pub(super) fn run(cli: &Cli, command: Option<&DiskCommand>) -> Result<ExitCode> {
+    match command.unwrap_or(&DiskCommand::List) {
+        DiskCommand::List => {
+            let status = fetch(cli)?;
+            cli.print(&status.disks, || disks_table(&status, &status.disks))?;
+        }
+        DiskCommand::Add(disk) => add(cli, disk)?,
+        DiskCommand::Replace(disk) => replace(cli, disk)?,
+        DiskCommand::Drain(disks) => return drain::drain(cli, disks),
+        DiskCommand::Remove(disks) => return drain::remove_disk(cli, disks),
+        DiskCommand::Weight(weight) => return rebalance::set_weight(cli, weight),
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn add(cli: &Cli, arguments: &AddDiskArguments) -> Result<()> {
     let (node, path) = match (&arguments.node, arguments.path.split_once(':')) {
         (None, Some(parts)) if !arguments.path.starts_with('/') => parts,
         (node, _) => (node.as_deref().unwrap_or_default(), arguments.path.as_str()),
@@ -57,7 +100,7 @@ pub(super) fn add(cli: &Cli, arguments: &AddDiskArguments) -> Result<()> {
     cli.print(&change, || change.done.clone())
 }
 
-pub(super) fn replace(cli: &Cli, arguments: &ReplaceDiskArguments) -> Result<()> {
+fn replace(cli: &Cli, arguments: &ReplaceDiskArguments) -> Result<()> {
     let body = ReplaceDisk {
         disk: arguments.disk.clone(),
         path: arguments.path.clone(),
@@ -72,14 +115,15 @@ pub(super) fn replace(cli: &Cli, arguments: &ReplaceDiskArguments) -> Result<()>
     cli.print(&change, || change.done.clone())
 }
 
-/// Shows the warning of a check before anything is changed. In a terminal, goes on only if the operator agrees. A
-/// failed check is ignored, because the change makes the same checks, and earlier releases have none.
+/// In a terminal, shows the warning of a check, and goes on only if the operator agrees. Elsewhere, the result of the
+/// change has the warning. A failed check is ignored, because the change makes the same checks, and earlier releases
+/// have none.
 fn confirm(check: Result<DiskCheck>) -> Result<()> {
     let Some(warning) = check.ok().and_then(|check| check.warning) else {
         return Ok(());
     };
-    report_line(&format!("warning: {warning}"));
     if io::stdin().is_terminal() && io::stderr().is_terminal() {
+        report_line(&format!("warning: {warning}"));
         report_line("Use it anyway? Type yes or no.");
         let mut answer = String::new();
         io::stdin().read_line(&mut answer)?;

@@ -1,4 +1,4 @@
-//! `cairn admin drain`, `remove-disk` and `remove-node`.
+//! `drain` and `remove` of `cairn admin disk` and `cairn admin node`.
 
 use std::process::ExitCode;
 
@@ -14,7 +14,7 @@ use super::steps::Waited;
 use super::wait::{WaitArguments, request};
 use super::{Cli, change, report_line};
 
-/// Arguments of `cairn admin drain`.
+/// Arguments of `cairn admin disk drain` and `cairn admin node drain`.
 #[derive(Debug, Args)]
 pub(crate) struct DrainArguments {
     /// Storage nodes by name or id; disks by id, by the beginning of an id, or as NODE:PATH.

@@ -21,7 +21,7 @@ use crate::text::Table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum EventsCommand {
-    /// Show the targets, undelivered events and errors.
+    /// Show the targets, undelivered events and errors (the default).
     ///
     /// Covers notifications, replication and access logs.
     Status {
@@ -85,8 +85,8 @@ pub(crate) struct ConsumerArguments {
 }
 
 /// Runs a subcommand of `cairn admin events`.
-pub(super) fn run(cli: &Cli, command: &EventsCommand) -> Result<()> {
-    let (consumer, movement) = match command {
+pub(super) fn run(cli: &Cli, command: Option<&EventsCommand>) -> Result<()> {
+    let (consumer, movement) = match command.unwrap_or(&EventsCommand::Status { bucket: None }) {
         EventsCommand::Status { bucket } => return status(cli, bucket.clone()),
         EventsCommand::Test { name } => {
             let body = TargetName { name: name.clone() };

@@ -56,6 +56,8 @@ pub(crate) struct AccessArguments {
 #[derive(Default, Serialize)]
 struct Card {
     user: String,
+    /// Whether `grant` has created the user.
+    is_new_user: bool,
     /// Levels of the grants that are stored with the user, by `BUCKET/FOLDER`.
     may_write: BTreeMap<String, bool>,
     endpoint: Option<String>,
@@ -91,6 +93,7 @@ pub(super) fn grant(cli: &Cli, arguments: &GrantArguments) -> Result<()> {
         .unzip();
     let card = Card {
         user: arguments.user.clone(),
+        is_new_user: granted.is_new_user,
         may_write: may_write(granted.held),
         endpoint: server.as_ref().map(|server| server.endpoint.clone()),
         region: server.map(|server| server.region).or(region),
@@ -171,10 +174,10 @@ fn rights(granted: &Granted) -> String {
         held.clone()
     };
     listed.insert(grant.path(), grant.level);
-    let mut lines: Vec<_> = listed
-        .iter()
-        .map(|(place, level)| format!("{who} may {} {place}", level.verbs()))
-        .collect();
+    let mut lines = Vec::from_iter(granted.is_new_user.then(|| format!("created user {who}")));
+    for (place, level) in &listed {
+        lines.push(format!("{who} may {} {place}", level.verbs()));
+    }
     if held.len() > LISTED_MAX {
         lines.push(format!(
             "{who} has {} grants: `cairn admin access --user {}` lists them",
@@ -219,7 +222,7 @@ fn select(user: Option<&String>, place: Option<&str>) -> Selection {
 }
 
 /// Returns the bucket, and the path in it.
-fn split(place: &str) -> (String, String) {
+pub(super) fn split(place: &str) -> (String, String) {
     let (bucket, path) = place.split_once('/').unwrap_or((place, ""));
     (bucket.to_owned(), path.to_owned())
 }
@@ -252,7 +255,7 @@ impl Card {
 }
 
 /// Returns `bucket/` or `bucket/prefix/`. The slash keeps a grant for `al` from covering `alice`.
-fn folder(typed: &str) -> String {
+pub(super) fn folder(typed: &str) -> String {
     let place = typed.strip_prefix("s3://").unwrap_or(typed);
     let place = place
         .strip_suffix("/*")

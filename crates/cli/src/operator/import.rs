@@ -19,6 +19,7 @@ use cairn_policy::SecretKey;
 use cairn_runtime::text::{read_file, trim};
 use clap::{Args, Subcommand};
 
+use super::wait::WaitArguments;
 use super::{Cli, block_on, exit_code, report_line, request};
 use crate::text::Text;
 
@@ -73,11 +74,16 @@ pub(crate) struct IdentitiesArguments {
     ca_file: Option<PathBuf>,
 }
 
-pub(super) fn run(cli: &Cli, command: &ImportCommand) -> Result<ExitCode> {
+pub(super) fn run(cli: &Cli, command: Option<&ImportCommand>) -> Result<ExitCode> {
     match command {
-        ImportCommand::Identities(arguments) => identities(cli, arguments),
-        ImportCommand::Buckets(command) => buckets::run(cli, command),
-        ImportCommand::MakeOrdinary(arguments) => ordinary::run(cli, arguments),
+        None => buckets::status(
+            cli,
+            &buckets::Selection::default(),
+            WaitArguments::default(),
+        ),
+        Some(ImportCommand::Identities(arguments)) => identities(cli, arguments),
+        Some(ImportCommand::Buckets(command)) => buckets::run(cli, command),
+        Some(ImportCommand::MakeOrdinary(arguments)) => ordinary::run(cli, arguments),
     }
 }
 

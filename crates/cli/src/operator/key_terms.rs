@@ -3,14 +3,10 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
-use cairn_access_admin::users::{Key, Terms, parse_expiry};
+use cairn_access_admin::users::{Terms, parse_expiry};
 use cairn_config::values;
 use cairn_runtime::{SystemClock, text};
-use cairn_s3::date::format_iso8601_seconds;
-use cairn_types::time::Timestamp;
 use clap::Args;
-
-use crate::text::Table;
 
 const POLICY_FILE_LEN_MAX: u64 = 128 * 1024;
 
@@ -40,27 +36,6 @@ impl TermsArguments {
             policy: policy.transpose()?,
         })
     }
-}
-
-/// Returns the table for `cairn admin user key-list`.
-pub(super) fn keys_table(keys: &[Key]) -> String {
-    let now_ms = SystemClock::shared().now().as_millis();
-    let time = |end| format_iso8601_seconds(Timestamp::from_millis(end));
-    Table::of(keys)
-        .column("ACCESS KEY", |key| &key.access_key)
-        .column("NAME", |key| &key.terms.name)
-        .column("STATE", |key| match key.terms.expires_ms {
-            Some(end) if end <= now_ms => "expired",
-            _ if key.active => "active",
-            _ => "inactive",
-        })
-        .column("EXPIRES", |key| {
-            key.terms.expires_ms.map_or("never".to_owned(), time)
-        })
-        .column("POLICY", |key| {
-            key.terms.policy.as_deref().unwrap_or("none")
-        })
-        .finish()
 }
 
 fn parse_end(typed: &str) -> Result<u64, String> {

@@ -22,7 +22,7 @@ use crate::text::Table;
 pub(crate) enum KeyCommand {
     /// Create a key for SSE-KMS. Keys cannot be deleted, only disabled.
     Create(KeyName),
-    /// Show the keys of the cluster.
+    /// Show the keys of the cluster (the default).
     ///
     /// The key `default` is created at its first use.
     List,
@@ -77,13 +77,13 @@ struct ResealReport<'a> {
 }
 
 /// Runs a subcommand of `cairn admin key`.
-pub(super) fn run(cli: &Cli, command: &KeyCommand) -> Result<ExitCode> {
+pub(super) fn run(cli: &Cli, command: Option<&KeyCommand>) -> Result<ExitCode> {
     let change = |KeyName { name }: &KeyName, action| -> Result<Key> {
         let name = name.clone();
         let body = KeyChange { name, action };
         request(cli.api.post(CHANGE_PATH, &body))
     };
-    let (key, verb) = match command {
+    let (key, verb) = match command.unwrap_or(&KeyCommand::List) {
         KeyCommand::Create(key) => (change(key, KeyAction::Create)?, "created"),
         KeyCommand::Disable(key) => (change(key, KeyAction::Disable)?, "disabled"),
         KeyCommand::Enable(key) => (change(key, KeyAction::Enable)?, "enabled"),

@@ -23,7 +23,7 @@ use crate::text::Table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ReplicationCommand {
-    /// Show the backlog of each rule, and the errors of each destination.
+    /// Show the backlog of each rule, and errors of destinations (the default).
     Status {
         /// Name of a bucket [default: all].
         #[arg(value_parser = parse_name)]
@@ -77,8 +77,8 @@ pub(crate) struct CompareArguments {
 }
 
 /// Runs a subcommand of `cairn admin replication`.
-pub(super) fn run(cli: &Cli, command: &ReplicationCommand) -> Result<ExitCode> {
-    let is_whole = match command {
+pub(super) fn run(cli: &Cli, command: Option<&ReplicationCommand>) -> Result<ExitCode> {
+    let is_whole = match command.unwrap_or(&ReplicationCommand::Status { bucket: None }) {
         ReplicationCommand::Status { bucket } => {
             let body = Selection {
                 bucket: bucket.clone(),

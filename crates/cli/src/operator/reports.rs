@@ -1,4 +1,4 @@
-//! `cairn admin capacity` and `placement-groups`.
+//! `cairn admin capacity` and `placement-group`.
 
 use anyhow::Result;
 use cairn_admin::placement::{self, Member, Placement, PlacementPage};
@@ -8,10 +8,17 @@ use cairn_admin_api::units::{Roughly, Size, Time, counted, span};
 use cairn_status::monitor::history::{Capacity, MetaCapacity};
 use cairn_status::monitor::trend::Trend;
 use cairn_types::storage_class::disk_class_name;
+use clap::Subcommand;
 use http::StatusCode;
 
 use super::{Cli, request};
 use crate::text::Table;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum PlacementGroupCommand {
+    /// Show each placement group with its disks (the default).
+    List,
+}
 
 pub(super) fn capacity(cli: &Cli) -> Result<()> {
     let classes: Vec<Capacity> = request(cli.api.get(CAPACITY_PATH))?;

@@ -10,7 +10,7 @@ use crate::text::Table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum StorageClassCommand {
-    /// Show where the objects of each storage class are stored.
+    /// Show where the objects of each storage class are stored (the default).
     List,
     /// Map a storage class to a pool of disks, or to a cold tier.
     ///
@@ -40,8 +40,8 @@ pub(crate) enum StorageClassCommand {
 }
 
 /// Runs a subcommand of `cairn admin storage-class`.
-pub(super) fn run(cli: &Cli, command: &StorageClassCommand) -> Result<()> {
-    let (class, target) = match command {
+pub(super) fn run(cli: &Cli, command: Option<&StorageClassCommand>) -> Result<()> {
+    let (class, target) = match command.unwrap_or(&StorageClassCommand::List) {
         StorageClassCommand::List => {
             let all: Vec<ClassMapping> = request(cli.api.get(LIST_PATH))?;
             all.iter().for_each(warn);

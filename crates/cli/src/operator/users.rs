@@ -7,21 +7,96 @@ use cairn_access_admin::users::{
     Key, NewKey, Subject, Terms, User, UserChangeResult, UserEdit, UserSpec,
 };
 use cairn_admin::listener::users::{
-    ADD_KEY, ADD_USER, EDIT_USER, KeyReference, REMOVE_KEY, REMOVE_USER, USERS, UserReference,
+    ADD_USER, CREATE_USER, EDIT_USER, REMOVE_USER, USERS, UserReference,
 };
-use cairn_runtime::text;
+use cairn_admin_api::printable::quote;
+use clap::{Args, Subcommand};
 use serde::Serialize;
 
-use super::{Cli, key_terms, quotas, report_line, request};
-use crate::arguments::{KeyArguments, UserCommand};
+use super::access_keys::KeyArguments;
+use super::quotas::{self, QuotaArguments};
+use super::{Cli, report_line, request};
+use crate::arguments::parse_boolean;
 use crate::text::Table;
 
-/// Maximum length of a secret key file in bytes.
-const SECRET_LEN_MAX: u64 = 4096;
+#[derive(Debug, Subcommand)]
+pub(crate) enum UserCommand {
+    /// Show all users of all accounts (the default).
+    List,
+    /// Show one user.
+    Show {
+        /// Name or ARN of the user.
+        #[arg(value_name = "USER")]
+        id: String,
+    },
+    /// Create a user with an access key. The secret key is shown only once.
+    ///
+    /// The user may do nothing until `cairn admin grant` or a policy allows it. `grant` also creates a missing user.
+    Create(CreateArguments),
+    /// Change a user. Only the given options change.
+    Set {
+        /// Name or ARN of the user.
+        #[arg(value_name = "USER")]
+        id: String,
+        /// Whether the user is suspended: requests signed with its keys are rejected.
+        #[arg(long, value_name = "true|false", value_parser = parse_boolean)]
+        suspended: Option<bool>,
+        /// New display name of a standalone user.
+        #[arg(long, value_name = "NAME")]
+        display_name: Option<String>,
+        /// E-mail address of a standalone user; an empty one removes the address.
+        #[arg(long, value_name = "ADDRESS")]
+        email: Option<String>,
+    },
+    /// Delete a user with its access keys, grants and policies.
+    ///
+    /// The user must not own any bucket.
+    Delete {
+        /// Name or ARN of the user.
+        #[arg(value_name = "USER")]
+        id: String,
+    },
+    /// Show or change the quota of a standalone user.
+    ///
+    /// The quota covers all buckets that the user owns. Only the given limits change.
+    Quota {
+        /// Name of the user.
+        #[arg(value_name = "USER")]
+        id: String,
+        #[command(flatten)]
+        limits: QuotaArguments,
+    },
+}
+
+/// Arguments of `cairn admin user create`.
+#[derive(Debug, Args)]
+pub(crate) struct CreateArguments {
+    /// Name of the user.
+    #[arg(value_name = "USER", required_unless_present = "standalone")]
+    id: Option<String>,
+    #[command(flatten)]
+    key: KeyArguments,
+    /// Create a standalone user, who may create buckets and owns them. The name is its canonical id [default: 64
+    /// random hexadecimal digits].
+    #[arg(long)]
+    standalone: bool,
+    /// Display name of a standalone user [default: the id].
+    #[arg(long, value_name = "NAME", requires = "standalone")]
+    display_name: Option<String>,
+    /// E-mail address of a standalone user, unique among all users.
+    #[arg(long, value_name = "ADDRESS", requires = "standalone")]
+    email: Option<String>,
+    /// Tenant of a standalone user: the account field of the user's ARN.
+    #[arg(long, value_name = "TENANT", requires = "standalone")]
+    tenant: Option<String>,
+    /// Accept the id of a deleted standalone user, with the objects, grants and KMS keys that still name it.
+    #[arg(long, requires = "standalone")]
+    inherit: bool,
+}
 
 /// Runs a subcommand of `cairn admin user`.
-pub(super) fn run(cli: &Cli, command: &UserCommand) -> Result<()> {
-    match command {
+pub(super) fn run(cli: &Cli, command: Option<&UserCommand>) -> Result<()> {
+    match command.unwrap_or(&UserCommand::List) {
         UserCommand::List => {
             let users: Vec<User> = request(cli.api.query(USERS))?;
             cli.print(&users, || users_table(&users))
@@ -31,29 +106,10 @@ pub(super) fn run(cli: &Cli, command: &UserCommand) -> Result<()> {
             cli.print(&user, || users_table(std::slice::from_ref(&user)))
         }
         UserCommand::Quota { id, limits } => quotas::run(cli, Subject::User, id, limits),
-        UserCommand::Add {
-            id,
-            display_name,
-            email,
-            tenant,
-            inherit,
-            key,
-        } => {
-            if id.is_none() && display_name.is_none() && !cli.json {
-                question_missing_name()?;
-            }
-            let spec = UserSpec {
-                id: id.clone(),
-                tenant: tenant.clone(),
-                display_name: display_name.clone(),
-                email: email.clone(),
-                access_key: key.access_key.clone(),
-                secret_key: secret(key)?,
-                quota: None,
-                inherits: *inherit,
-            };
-            change(cli, ADD_USER, &spec)
-        }
+        UserCommand::Create(user) => match user.id.as_ref().filter(|_| !user.standalone) {
+            Some(name) => create(cli, name, &user.key),
+            None => create_standalone(cli, user),
+        },
         UserCommand::Set {
             id,
             display_name,
@@ -68,17 +124,45 @@ pub(super) fn run(cli: &Cli, command: &UserCommand) -> Result<()> {
             };
             change(cli, EDIT_USER, &body)
         }
-        UserCommand::Remove { id } => {
+        UserCommand::Delete { id } => {
             let body = UserReference { id: id.clone() };
             change(cli, REMOVE_USER, &body)
         }
-        UserCommand::KeyAdd { id, key, terms } => add_key(cli, ADD_KEY, id, key, terms.read()?),
-        UserCommand::KeyList { id } => {
-            let keys = find(cli, id)?.keys;
-            cli.print(&keys, || key_terms::keys_table(&keys))
-        }
-        UserCommand::KeyRemove { access_key } => remove_key(cli, access_key),
     }
+}
+
+fn create(cli: &Cli, name: &str, key: &KeyArguments) -> Result<()> {
+    let body = NewKey {
+        id: name.to_owned(),
+        access_key: key.access_key.clone(),
+        secret_key: key.secret()?,
+        terms: Terms::default(),
+    };
+    let created: UserChangeResult = request(cli.api.post(CREATE_USER, &body))?;
+    cli.print(&created, || {
+        format!(
+            "{}\nThe user may do nothing yet. To give access: cairn admin grant {} BUCKET",
+            created.done,
+            quote(name)
+        )
+    })
+}
+
+fn create_standalone(cli: &Cli, user: &CreateArguments) -> Result<()> {
+    if user.id.is_none() && user.display_name.is_none() && !cli.json {
+        question_missing_name()?;
+    }
+    let spec = UserSpec {
+        id: user.id.clone(),
+        tenant: user.tenant.clone(),
+        display_name: user.display_name.clone(),
+        email: user.email.clone(),
+        access_key: user.key.access_key.clone(),
+        secret_key: user.key.secret()?,
+        quota: None,
+        inherits: user.inherit,
+    };
+    change(cli, ADD_USER, &spec)
 }
 
 /// Refuses a nameless user at a terminal, where a person has forgotten the name. Elsewhere it only warns, because
@@ -94,7 +178,7 @@ fn question_missing_name() -> Result<()> {
     Ok(())
 }
 
-fn find(cli: &Cli, id: &str) -> Result<User> {
+pub(super) fn find(cli: &Cli, id: &str) -> Result<User> {
     let users: Vec<User> = request(cli.api.query(USERS))?;
     let user = users.into_iter().find(|user| user.is_named(id));
     user.with_context(|| format!("user {id} does not exist"))
@@ -104,54 +188,6 @@ fn find(cli: &Cli, id: &str) -> Result<User> {
 pub(super) fn change(cli: &Cli, path: &'static str, body: &impl Serialize) -> Result<()> {
     let done: UserChangeResult = request(cli.api.post(path, body))?;
     cli.print(&done, || done.done.clone())
-}
-
-/// Gives a user or an account another access key.
-pub(super) fn add_key(
-    cli: &Cli,
-    path: &'static str,
-    id: &str,
-    key: &KeyArguments,
-    terms: Terms,
-) -> Result<()> {
-    let body = NewKey {
-        id: id.to_owned(),
-        access_key: key.access_key.clone(),
-        secret_key: secret(key)?,
-        terms,
-    };
-    change(cli, path, &body)?;
-    if let Some(policy) = &body.terms.policy {
-        super::report_mistakes(policy, cairn_policy::policy::Attachment::Identity);
-    }
-    Ok(())
-}
-
-pub(super) fn remove_key(cli: &Cli, access_key: &str) -> Result<()> {
-    let access_key = access_key.to_owned();
-    change(cli, REMOVE_KEY, &KeyReference { access_key })
-}
-
-/// Reads a secret key from a file. Secrets are not accepted as command-line arguments, because other users of
-/// the machine could see them in the process list.
-pub(super) fn secret(key: &KeyArguments) -> Result<Option<String>> {
-    let Some(path) = &key.secret_key_file else {
-        return Ok(None);
-    };
-    let read = if path.as_os_str() == "-" {
-        text::read(io::stdin(), SECRET_LEN_MAX)
-    } else {
-        text::read_file(path, SECRET_LEN_MAX)
-    };
-    let content =
-        read.with_context(|| format!("cannot read the secret from {}", path.display()))?;
-    let secret = content.trim_end_matches('\n');
-    if text::unquote(secret) != secret {
-        report_line(
-            "cairn: warning: the spaces or quotes around the secret are part of the secret",
-        );
-    }
-    Ok(Some(secret.to_owned()))
 }
 
 /// Returns the table for `cairn admin user list`.

@@ -28,7 +28,7 @@ const ALL_CLASSES: &str = "all_storage_classes_128K";
 const VARIES_BY_CLASS: &str = "varies_by_storage_class";
 
 /// Maximum number of rules, as on AWS.
-const RULE_LIMIT: usize = 1000;
+pub const RULE_LIMIT: usize = 1000;
 /// Maximum number of elements. A rule with 10 tags and all actions has fewer than 100.
 const ELEMENT_LIMIT: usize = RULE_LIMIT * 100;
 

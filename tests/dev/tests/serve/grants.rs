@@ -16,6 +16,7 @@ fn card_gives_exactly_the_granted_access_until_it_is_revoked() {
     let server = start_with_objects(&options);
     let card = run(&server, &format!("grant alice {BUCKET}/al --write"), 0);
     assert_eq!(card["endpoint"], format!("http://{}", options.s3));
+    assert_eq!(card["is_new_user"], true);
     let alice = server.root().with_key(
         card["access_key"].as_str().unwrap(),
         card["secret_key"].as_str().unwrap(),
@@ -52,6 +53,38 @@ fn card_gives_exactly_the_granted_access_until_it_is_revoked() {
         "{refused}"
     );
     assert!(!server.admin(&["user", "show", "bob"]).status.success());
+}
+
+#[test]
+fn created_user_is_of_the_kind_that_grant_creates() {
+    let (_scratch, options) = serve(1);
+    let server = start_with_objects(&options);
+    let create_bucket = || Request::new("PUT", "/own");
+    let read = || Request::key("GET", BUCKET, "first-100");
+
+    let ann = server.add_with_key("ann", &["user", "create", "ann"]);
+    assert_eq!(ann.send(create_bucket()).status, 403);
+    assert_eq!(ann.send(read()).status, 403);
+    let granted = server.admin(&["grant", "ann", BUCKET]).stdout;
+    assert!(granted.starts_with("ann may read"), "{granted}");
+    assert_eq!(ann.send(read()).status, 200);
+    let mistyped = server.admin(&["grant", "anm", BUCKET]).stdout;
+    assert!(mistyped.starts_with("created user anm\n"), "{mistyped}");
+    let users = run(&server, "user", 0);
+    assert_eq!(
+        [&users[0]["account"], &users[1]["account"]],
+        ["000000000000"; 2]
+    );
+
+    // Neither a taken name nor a taken key leaves anything behind.
+    for taken in [&["ANN"][..], &["cat", "--access-key", "annkey"]] {
+        let refused = server.admin(&[&["user", "create"], taken].concat());
+        assert_eq!(refused.status.code(), Some(1), "{taken:?}");
+    }
+    assert_eq!(run(&server, "user", 0), users);
+    let bob = server.add_with_key("bob", &["user", "create", "bob", "--standalone"]);
+    assert_eq!(bob.send(create_bucket()).status, 200);
+    assert_eq!(run(&server, "access-key", 0)[0]["holder"], "bob");
 }
 
 /// Returns the rows of a listing as `WHO PLACE RIGHTS SOURCE`.

@@ -2,25 +2,18 @@
 
 use cairn_access_admin::buckets::public::{INDEX, SitePolicy, with_blocks};
 use cairn_admin_api::ChangeError;
-use cairn_policy::ownership::Ownership;
-use cairn_policy::policy::{Attachment, Policy};
-use cairn_policy::public_access::PublicAccessBlock;
 use cairn_s3::website::{Pages, Website};
-use cairn_s3::xml::ownership_controls::parse_ownership_controls;
-use cairn_s3::xml::public_access_block::{parse_public_access_block, write_public_access_block};
 use cairn_s3::xml::website::{parse_website, write_website};
 use cairn_types::name::BucketName;
-use cairn_types::settings::{BucketPolicy, BucketSettings, Document, DocumentKind, SettingChange};
-use serde_json::Value;
+use cairn_types::settings::{BucketSettings, DocumentKind, SettingChange};
 
 use super::Publication;
+use crate::commands::public_access::settings::{AccessSettings, document_change, unreadable};
 
 pub(super) struct SiteSettings<'a> {
     name: &'a BucketName,
-    stored: &'a BucketSettings,
+    access: AccessSettings<'a>,
     website: Option<Website>,
-    block: PublicAccessBlock,
-    whole_policy: Value,
     policy: SitePolicy<'a>,
 }
 
@@ -29,30 +22,16 @@ impl<'a> SiteSettings<'a> {
         name: &'a BucketName,
         stored: &'a BucketSettings,
     ) -> Result<Self, ChangeError> {
-        let unreadable = |setting: &str| {
-            ChangeError::Refused(format!(
-                "the {setting} of bucket {name} cannot be read: replace it first"
-            ))
-        };
-        let text = |kind| stored.documents.get(&kind).map(Document::text);
-        let website = text(DocumentKind::Website).map(|text| parse_website(text));
-        let block = text(DocumentKind::PublicAccessBlock)
-            .map(|text| parse_public_access_block(text))
-            .transpose()
-            .map_err(|_| unreadable("public access block"))?;
-        let whole_policy = match &stored.policy {
-            Some(policy) => {
-                serde_json::from_slice(policy.text.text()).map_err(|_| unreadable("policy"))?
-            }
-            None => Value::Null,
-        };
+        let access = AccessSettings::read(name, stored)?;
+        let website = stored.documents.get(&DocumentKind::Website);
+        let website = website.map(|document| parse_website(document.text()));
         Ok(Self {
             name,
-            stored,
-            website: website.transpose().map_err(|_| unreadable("website"))?,
-            block: block.unwrap_or_default(),
-            policy: SitePolicy::new(name, &whole_policy),
-            whole_policy,
+            website: website
+                .transpose()
+                .map_err(|_| unreadable("website", name))?,
+            policy: SitePolicy::new(name, &access.policy),
+            access,
         })
     }
 
@@ -80,7 +59,7 @@ impl<'a> SiteSettings<'a> {
     }
 
     pub(super) const fn is_blocked(&self) -> bool {
-        self.block.block_public_policy || self.block.restrict_public_buckets
+        self.access.is_blocked()
     }
 
     pub(super) fn has_other_statements(&self) -> bool {
@@ -111,7 +90,10 @@ impl<'a> SiteSettings<'a> {
                 self.name
             )));
         }
-        let opening = self.policy.open(self.block).map_err(ChangeError::refused)?;
+        let opening = self
+            .policy
+            .open(self.access.block)
+            .map_err(ChangeError::refused)?;
         if self.is_blocked() && !may_lift_block {
             return Err(ChangeError::Refused(format!(
                 "bucket {} blocks public access: if all its objects are meant to be public, add --lift-block",
@@ -122,7 +104,7 @@ impl<'a> SiteSettings<'a> {
         if self.website.as_ref() != Some(website) {
             changes.push(document_change(DocumentKind::Website, text)?);
         }
-        changes.extend(self.policy_change(&opening.policy)?);
+        changes.extend(self.access.policy_change(&opening.policy)?);
         changes.extend(self.block_change(&opening.lifted, false)?);
         Ok(changes)
     }
@@ -132,7 +114,7 @@ impl<'a> SiteSettings<'a> {
     pub(super) fn closing(&self) -> Result<Vec<SettingChange>, ChangeError> {
         let mut changes =
             Vec::from_iter(self.block_change(&self.policy.blocks_to_restore(), true)?);
-        changes.extend(self.policy_change(self.policy.others())?);
+        changes.extend(self.access.policy_change(self.policy.others())?);
         changes.extend(self.website.is_some().then_some(SettingChange::Document {
             kind: DocumentKind::Website,
             document: None,
@@ -143,13 +125,11 @@ impl<'a> SiteSettings<'a> {
     /// Describes the access that everybody still has after `closing`.
     pub(super) fn remaining_exposure(&self) -> Option<String> {
         let name = self.name;
-        let controls = self.stored.documents.get(&DocumentKind::OwnershipControls);
-        let ownership = controls.and_then(|one| parse_ownership_controls(one.text()).ok());
-        if self.policy.has_public_others() && !self.block.restrict_public_buckets {
+        if self.policy.has_public_others() && !self.access.block.restrict_public_buckets {
             Some(format!(
                 "the bucket stays public through other statements of its policy: see `cairn admin access {name}`"
             ))
-        } else if ownership.is_none_or(Ownership::has_acls) && !self.block.ignore_public_acls {
+        } else if self.access.has_public_acls() {
             Some("ACLs are enabled, so an object stays public if its ACL is public".to_owned())
         } else {
             None
@@ -157,9 +137,7 @@ impl<'a> SiteSettings<'a> {
     }
 
     pub(super) fn encryption_warning(&self) -> Option<String> {
-        let document = self.stored.documents.get(&DocumentKind::Encryption)?;
-        let names_key = String::from_utf8_lossy(document.text()).contains("aws:kms");
-        names_key.then(|| {
+        self.access.encrypts_with_kms().then(|| {
             "the bucket encrypts new objects with a KMS key: visitors get 404 for them unless unsigned requests may use the key".to_owned()
         })
     }
@@ -169,39 +147,15 @@ impl<'a> SiteSettings<'a> {
         names: &[&str],
         is_on: bool,
     ) -> Result<Option<SettingChange>, ChangeError> {
-        let block = with_blocks(self.block, names, is_on);
-        let text = (block != self.block).then(|| write_public_access_block(block));
-        text.map(|text| document_change(DocumentKind::PublicAccessBlock, text))
-            .transpose()
+        let block = with_blocks(self.access.block, names, is_on);
+        self.access.block_change(block)
     }
-
-    fn policy_change(&self, policy: &Value) -> Result<Option<SettingChange>, ChangeError> {
-        if *policy == self.whole_policy {
-            return Ok(None);
-        }
-        if policy.is_null() {
-            return Ok(Some(SettingChange::Policy(None)));
-        }
-        let name = self.name;
-        let text = policy.to_string();
-        Policy::parse(text.as_bytes(), Attachment::Bucket { name, is_lax: true }).map_err(
-            |error| ChangeError::Refused(format!("change the policy of bucket {name}: {error}")),
-        )?;
-        let old = self.stored.policy.as_ref();
-        Ok(Some(SettingChange::Policy(Some(BucketPolicy {
-            text: Document::new(text.into()).map_err(ChangeError::refused)?,
-            is_owner_locked_out: old.is_some_and(|old| old.is_owner_locked_out),
-        }))))
-    }
-}
-
-fn document_change(kind: DocumentKind, text: String) -> Result<SettingChange, ChangeError> {
-    let document = Some(Document::new(text.into()).map_err(ChangeError::refused)?);
-    Ok(SettingChange::Document { kind, document })
 }
 
 #[cfg(test)]
 mod tests {
+    use cairn_policy::public_access::PublicAccessBlock;
+    use cairn_s3::xml::public_access_block::write_public_access_block;
     use cairn_types::settings::InitialSettings;
 
     use super::*;

@@ -116,7 +116,7 @@ pub(super) fn unpublish(cli: &Cli, name: &str) -> Result<()> {
     Ok(())
 }
 
-fn warn(warnings: &[String]) {
+pub(super) fn warn(warnings: &[String]) {
     for warning in warnings {
         report_line(&format!("cairn: warning: {warning}"));
     }

@@ -60,7 +60,7 @@ pub(crate) enum BucketCommand {
         #[arg(long)]
         change_url: bool,
     },
-    /// Show the progress and the problems of imports.
+    /// Show the progress and the problems of imports (the default).
     ///
     /// --wait ends when each bucket has a complete pass. The exit code is 2 if there are problems, or if a removal
     /// is held.
@@ -161,7 +161,7 @@ pub(crate) struct SourceArguments {
 }
 
 /// Imported buckets.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct Selection {
     /// Names of buckets [default: all with an import].
     #[arg(value_name = "BUCKET")]
@@ -323,7 +323,7 @@ fn survey(
     driver.run(step, Option::clone).map(drop)
 }
 
-fn status(cli: &Cli, selection: &Selection, wait: WaitArguments) -> Result<ExitCode> {
+pub(super) fn status(cli: &Cli, selection: &Selection, wait: WaitArguments) -> Result<ExitCode> {
     let is_open = |one: &ImportStatus| {
         wait.wait
             && (one.last.is_none() || one.is_retrying)
