@@ -232,7 +232,7 @@ def check_expiring_folder(store: Store, case: Case) -> Iterator[str]:
     for caller_keys in ANONYMOUS, store.add_user(visit.name, allow("*")):
         caller = Client(store.console, caller_keys)
         requests = [
-            caller.admin("change-expiry", rule | {"days": 1}),
+            caller.admin("change-expiry", rule | {"days": 1, "is_confirmed": True}),
             caller.admin("make-public", rule | {"lifts_block": True}),
         ]
         yield from (f"{request.target} is allowed" for request in requests if passes(request.send))

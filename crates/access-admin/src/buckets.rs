@@ -1,5 +1,6 @@
 //! Listing, creation and deletion of the buckets of all users, and guarded changes of their settings.
 
+pub mod due;
 pub mod public;
 mod quota;
 
@@ -8,6 +9,7 @@ use std::sync::Arc;
 use cairn_admin_api::ChangeError;
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_cluster_client::{Buckets, MutateError, QueryError};
+use cairn_lifecycle::Day;
 use cairn_policy::CanonicalId;
 use cairn_policy::public_access::PublicAccessBlock;
 use cairn_s3::dialect::Dialect;
@@ -50,6 +52,8 @@ pub struct BucketOptions {
     pub blocks_public_access: bool,
     /// Function that returns whether the server needs a name for one of its own paths.
     pub is_reserved_name: fn(&str) -> bool,
+    /// Length of the day by which lifecycle rules count.
+    pub lifecycle_day: Day,
 }
 
 /// Bucket with its usage, in the format of `cairn admin bucket list --json`.

@@ -115,8 +115,6 @@ pub struct Outbound {
     pub s3_url: String,
     /// Region in signatures.
     pub region: String,
-    /// Length of a day in lifecycle rules.
-    pub lifecycle_day: cairn_lifecycle::Day,
     /// Returns the address of a bucket's website.
     pub website_url: WebsiteUrl,
     /// Recent requests of the gateway.

@@ -113,6 +113,7 @@ fn admin(meta: &MetaClient) -> AccessAdmin {
         dialect: Dialect::Aws,
         blocks_public_access: false,
         is_reserved_name: |_| false,
+        lifecycle_day: cairn_lifecycle::Day::REAL,
     };
     let cluster_keys = ClusterKeyList::new(meta.clone());
     AccessAdmin {

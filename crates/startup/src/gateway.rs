@@ -129,7 +129,6 @@ impl GatewayParts<'_> {
             root_id,
             s3_url: origin_of(self.s3_url),
             region: config.s3.region.clone(),
-            lifecycle_day: config.lifecycle.day(),
             website_url: website_url(Arc::clone(&gateway)),
             recorder: gateway.recorder(),
             iam: Box::new(RootIam {

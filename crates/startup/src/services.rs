@@ -124,6 +124,7 @@ impl Services {
             root_id: identities.config().root.identity.id.clone(),
             dialect: config.s3.dialect.into(),
             blocks_public_access: config.s3.block_public_access,
+            lifecycle_day: config.lifecycle.day(),
             is_reserved_name: if config.mode().accepts_reserved_bucket_names() {
                 |_| false
             } else {

@@ -76,13 +76,13 @@ fn expiry_counts_the_due_objects_first_and_keeps_other_rules() {
     let before = rules();
 
     let long = run(&server, "bucket expire bucket/tmp --days 90000", 0);
-    assert_eq!([&long["objects"], &long["due_objects"]], [2, 0]);
+    assert_eq!(long["due_objects"], 0);
     assert_eq!(long["sooner_rules"][0], before[0]["id"]);
     assert!(wait::until(Duration::from_secs(10), || {
-        run(&server, "bucket expire bucket/tmp --days 1 --dry-run", 0)["due_bytes"] == 6
+        run(&server, "bucket expire bucket/tmp --days 1 --dry-run", 0)["due_objects"] == 2
     }));
     let short = ["bucket", "expire", "bucket/tmp", "--days", "1"];
-    assert_refused(&server, &short, "would delete 2 of the 2 objects");
+    assert_refused(&server, &short, "has 2 objects due now");
     assert_eq!(rules()[1]["description"], "tmp/*: expire after 90000 days");
 
     admin_json(&server, &[&short[..], &["--confirm", BUCKET]].concat());

@@ -1,20 +1,18 @@
-//! `cairn admin bucket expire`: one lifecycle rule for a bucket or folder, beside the bucket's other rules, and the
-//! count of the objects that such a rule would delete at once.
+//! `cairn admin bucket expire`: one lifecycle rule for a bucket or folder, beside the bucket's other rules.
 
 use std::time::Duration;
 
-use cairn_access_admin::buckets::{ATTEMPTS, bucket_name, keeps_changing};
+use cairn_access_admin::buckets::due::{self, DueCount};
+use cairn_access_admin::buckets::{ATTEMPTS, keeps_changing};
 use cairn_access_admin::grants::BucketFolder;
 use cairn_admin_api::ChangeError;
-use cairn_admin_api::steps::{self, TimeLimit, Work};
-use cairn_lifecycle::{Configuration, Day, Filter, FilterForm, Rule, Trigger};
+use cairn_lifecycle::{Configuration, Filter, FilterForm, Rule, Trigger};
+use cairn_runtime::timer_now;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::xml::lifecycle::{RULE_LIMIT, parse_lifecycle, write_lifecycle};
-use cairn_s3_client::{Client, Listing, ListingKind, Marker, Retries};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::LIFECYCLE_VERSION;
 use cairn_types::settings::{BucketSettings, DocumentKind, SettingChange};
-use cairn_types::time::Timestamp;
 use cairn_types::version::Versioning;
 use serde::{Deserialize, Serialize};
 
@@ -24,14 +22,11 @@ use super::public_access::settings::unreadable;
 /// Path of the endpoint that takes an [`ExpiryChange`] and returns an [`Expiry`].
 pub const CHANGE_PATH: &str = "/admin/v1/change-expiry";
 
-/// Path of the endpoint that takes a [`DueCount`], and returns it after the next step. It changes nothing.
-pub const COUNT_PATH: &str = "/admin/v1/count-due";
-
 /// Start of the ids of the rules that this module writes. A number follows.
 const ID_START: &str = "cairn-expire-";
 
-/// Time after which a step lists no further page.
-const STEP_INTERVAL: Duration = Duration::from_secs(2);
+/// Time after which the count of the due objects stops.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Request to set or remove the rule for a bucket or folder.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +38,8 @@ pub struct ExpiryChange {
     pub folder: String,
     /// Age at which an object expires; `None` removes the rule.
     pub days: Option<u32>,
+    /// Whether the rule may delete objects at once.
+    pub is_confirmed: bool,
     /// Whether nothing is changed.
     pub is_dry_run: bool,
 }
@@ -58,6 +55,10 @@ pub struct Expiry {
     pub days: Option<u32>,
     /// Days of the rule before the request.
     pub previous_days: Option<u32>,
+    /// Number of objects that have reached `days`.
+    pub due_objects: u64,
+    /// Whether the count has stopped early, so that `due_objects` is a lower limit.
+    pub is_count_partial: bool,
     /// Whether an expired object stays as an earlier version.
     pub keeps_versions: bool,
     /// Number of the bucket's other rules, which stay.
@@ -66,40 +67,12 @@ pub struct Expiry {
     pub sooner_rules: Vec<String>,
 }
 
-/// State of a count of the current objects that are old enough for a rule. The client holds it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct DueCount {
-    /// Name of the bucket.
-    pub bucket: String,
-    /// Start of the keys.
-    pub prefix: String,
-    /// Age at which an object expires.
-    pub days: u32,
-    /// Number of objects with the prefix so far.
-    pub objects: u64,
-    /// Number of those that are due.
-    pub due_objects: u64,
-    /// Total size of those that are due.
-    pub due_bytes: u64,
-    /// Key after which the count continues.
-    pub after: String,
-    /// Whether all objects are counted.
-    pub is_finished: bool,
-}
-
-/// Step of a [`DueCount`].
-struct CountStep {
-    client: Client,
-    day: Day,
-    now: Timestamp,
-    count: DueCount,
-}
-
 pub(crate) async fn change(admin: &Admin, request: ExpiryChange) -> Result<Expiry, ChangeError> {
     let BucketFolder { bucket, folder } = BucketFolder::new(&request.bucket, &request.folder)?;
+    let days = request.days;
     let buckets = &admin.access.buckets;
     buckets.client().require_format(LIFECYCLE_VERSION).await?;
+    let due = count_due(admin, &bucket, &folder, days).await?;
     for _ in 0..ATTEMPTS {
         let current = buckets.require(&bucket).await?;
         let mut configuration = stored_rules(&bucket, &current.settings)?;
@@ -107,16 +80,15 @@ pub(crate) async fn change(admin: &Admin, request: ExpiryChange) -> Result<Expir
         let expiry = Expiry {
             bucket: request.bucket.clone(),
             folder: folder.clone(),
-            days: request.days,
+            days,
             previous_days,
+            due_objects: due.objects,
+            is_count_partial: !due.is_complete,
             keeps_versions: current.settings.versioning == Some(Versioning::Enabled),
             other_rules: configuration.rules.len() as u64,
-            sooner_rules: sooner_rules(&configuration, &folder, request.days),
+            sooner_rules: sooner_rules(&configuration, &folder, days),
         };
-        if request.days == previous_days {
-            return Ok(expiry);
-        }
-        if let Some(days) = request.days {
+        if let Some(days) = days {
             add_rule(&mut configuration, &folder, days, buckets.options().dialect)?;
         }
         let document = (!configuration.rules.is_empty()).then(|| configuration.to_document());
@@ -124,11 +96,17 @@ pub(crate) async fn change(admin: &Admin, request: ExpiryChange) -> Result<Expir
             kind: DocumentKind::Lifecycle,
             document: document.transpose().map_err(ChangeError::refused)?,
         }];
-        if request.is_dry_run {
+        if request.is_dry_run || days == previous_days {
             return Ok(expiry);
         }
+        // A rule that becomes longer deletes nothing that was to be kept.
+        let is_stricter = previous_days.is_none() || days < previous_days;
+        if is_stricter && (due.objects > 0 || !due.is_complete) && !request.is_confirmed {
+            return Err(ChangeError::Refused(format!(
+                "{bucket}/{folder} has {due}, so nothing was changed. To let the rule delete all that is due, add --confirm {bucket}"
+            )));
+        }
         if buckets.store(&current, &changes).await? {
-            let days = request.days;
             tracing::info!(bucket = request.bucket, folder, days, "changed an expiry");
             return Ok(expiry);
         }
@@ -136,18 +114,28 @@ pub(crate) async fn change(admin: &Admin, request: ExpiryChange) -> Result<Expir
     Err(keeps_changing(&bucket))
 }
 
-pub(crate) async fn count(admin: &Admin, count: DueCount) -> Result<DueCount, ChangeError> {
-    let outbound = admin.outbound()?;
-    bucket_name(&count.bucket)?;
-    let clock = admin.access.buckets.client().meta().clock();
-    let mut step = CountStep {
-        client: outbound.s3.clone().with_retries(Retries::RateLimits),
-        day: outbound.lifecycle_day,
-        now: clock.now(),
-        count,
+async fn count_due(
+    admin: &Admin,
+    bucket: &BucketName,
+    prefix: &str,
+    days: Option<u32>,
+) -> Result<DueCount, ChangeError> {
+    if days.is_none() {
+        return Ok(DueCount {
+            is_complete: true,
+            ..DueCount::default()
+        });
+    }
+    let buckets = &admin.access.buckets;
+    let entry = buckets.require(bucket).await?.bucket;
+    let rule = due::Expiry {
+        prefix,
+        days,
+        ..due::Expiry::default()
     };
-    steps::run(&mut step, TimeLimit::start(&**clock, STEP_INTERVAL)).await?;
-    Ok(step.count)
+    Ok(buckets
+        .count_due(&entry, rule, timer_now() + COUNT_TIMEOUT)
+        .await)
 }
 
 /// Returns the lifecycle configuration of a bucket, without rules if it has none.
@@ -159,39 +147,6 @@ pub(super) fn stored_rules(
     let stored = document.map(Configuration::from_document).transpose();
     let stored = stored.map_err(|_| unreadable("lifecycle configuration", name))?;
     Ok(stored.unwrap_or_default())
-}
-
-impl Work for CountStep {
-    type Error = ChangeError;
-
-    async fn advance(&mut self) -> Result<(), ChangeError> {
-        let count = &mut self.count;
-        let listing = Listing {
-            prefix: Some(&count.prefix),
-            ..Listing::new(&count.bucket, ListingKind::ObjectsV1)
-        };
-        let after = Marker::after(&count.after);
-        let page = self.client.list(&listing, &after).await?;
-        for object in &page.versions {
-            count.objects += 1;
-            let due = object.modified.map(|time| self.day.after(time, count.days));
-            if due.is_none_or(|due| due <= self.now) {
-                count.due_objects += 1;
-                count.due_bytes += object.len.unwrap_or(0);
-            }
-        }
-        count.is_finished = page.next.is_none();
-        count.after = page.next.unwrap_or_default().key;
-        Ok(())
-    }
-
-    fn is_finished(&self) -> bool {
-        self.count.is_finished
-    }
-
-    fn is_full(&self) -> bool {
-        false
-    }
 }
 
 fn new_rule(id: String, folder: &str, days: u32) -> Rule {

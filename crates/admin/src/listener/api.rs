@@ -294,7 +294,6 @@ endpoints! {
         BucketUsage = usage::BUCKET_PATH => usage::bucket(admin, read(body)?),
         ShowBucket = bucket_overview::PATH => bucket_overview::show(admin, read(body)?),
         ChangeExpiry = expiry::CHANGE_PATH => expiry::change(admin, read(body)?),
-        CountDue = expiry::COUNT_PATH => expiry::count(admin, read(body)?),
         MakePublic = public_access::OPEN_PATH => public_access::open(admin, read(body)?),
         MakePrivate = public_access::CLOSE_PATH => public_access::close(admin, read(body)?),
         ReviewBucketDeletion = bucket_deletion::REVIEW_PATH => bucket_deletion::review(admin, read(body)?),

@@ -64,7 +64,7 @@ pub(crate) enum BucketCommand {
     /// Delete the objects of a bucket or folder when they reach an age.
     ///
     /// Sets one lifecycle rule, and keeps the bucket's other rules. The rule also applies to existing objects, so the
-    /// command first counts those that are due. If there are any, it needs --confirm.
+    /// command first counts those that are due. If there are any, or too many objects to count, it needs --confirm.
     Expire(expire::ExpireArguments),
     /// Let everybody download the objects of a bucket or folder, without a key.
     ///

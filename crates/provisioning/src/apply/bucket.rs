@@ -250,6 +250,7 @@ mod tests {
             dialect: Dialect::Aws,
             blocks_public_access: false,
             is_reserved_name: |_| false,
+            lifecycle_day: cairn_lifecycle::Day::REAL,
         };
         BucketAdmin::new(Buckets::new(meta), options)
     }
