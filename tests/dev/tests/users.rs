@@ -265,28 +265,7 @@ fn operator_creates_users_and_revokes_their_keys() {
     let listed = server.admin(&["user", "list"]);
     assert!(listed.stdout.contains("M. Tester"), "{}", listed.stdout);
 
-    for (arguments, message) in [
-        (&["user", "add", "carol"][..], "already"),
-        (
-            &["user", "add", "dave", "--email", "C@example.com"],
-            "e-mail",
-        ),
-        (
-            &["user", "key-add", "carol", "--access-key", ALICE[0]],
-            "already in use",
-        ),
-        (&["user", "key-add", "nobody"], "user nobody does not exist"),
-        (&["user", "remove", "carol"], "owns buckets"),
-        (&["user", "show", "nobody"], "user nobody does not exist"),
-    ] {
-        let refused = server.admin(arguments);
-        assert!(
-            !refused.status.success(),
-            "{arguments:?}: {}",
-            refused.stdout
-        );
-        assert!(refused.stderr.contains(message), "{}", refused.stderr);
-    }
+    assert_conflicts_with_carol_are_refused(&server);
 
     let more = server.admin(&["user", "key-add", "carol", "--json"]);
     let second = [
@@ -316,6 +295,31 @@ fn operator_creates_users_and_revokes_their_keys() {
     assert!(server.admin(&["user", "remove", "carol"]).status.success());
     assert_rejected_within_lease(&second);
     assert_eq!(server.error_lines(), Vec::<String>::new());
+}
+
+fn assert_conflicts_with_carol_are_refused(server: &Server) {
+    for (arguments, message) in [
+        (&["user", "add", "carol"][..], "already"),
+        (
+            &["user", "add", "dave", "--email", "C@example.com"],
+            "e-mail",
+        ),
+        (
+            &["user", "key-add", "carol", "--access-key", ALICE[0]],
+            "already in use",
+        ),
+        (&["user", "key-add", "nobody"], "user nobody does not exist"),
+        (&["user", "remove", "carol"], "owns buckets"),
+        (&["user", "show", "nobody"], "user nobody does not exist"),
+    ] {
+        let refused = server.admin(arguments);
+        assert!(
+            !refused.status.success(),
+            "{arguments:?}: {}",
+            refused.stdout
+        );
+        assert!(refused.stderr.contains(message), "{}", refused.stderr);
+    }
 }
 
 #[test]

@@ -40,6 +40,8 @@ impl Text for Overview {
         );
         let lock = self.lock.as_deref().unwrap_or("off");
         let encryption = self.encryption.as_deref().unwrap_or("the server's default");
+        let grants: Vec<_> = self.grants.iter().map(grant_line).collect();
+        let rules: Vec<_> = self.rules.iter().map(rule_line).collect();
         field(f, "Bucket", &bucket.name)?;
         field(f, "Owner", owner)?;
         field(f, "Created", &Time(self.created_ms).to_string())?;
@@ -49,16 +51,8 @@ impl Text for Overview {
         field(f, "Object Lock", lock)?;
         field(f, "Encryption", encryption)?;
         list(f, "Public", &public_lines(self))?;
-        list(
-            f,
-            "Grants",
-            &Vec::from_iter(self.grants.iter().map(grant_line)),
-        )?;
-        list(
-            f,
-            "Lifecycle",
-            &Vec::from_iter(self.rules.iter().map(rule_line)),
-        )?;
+        list(f, "Grants", &grants)?;
+        list(f, "Lifecycle", &rules)?;
         field(f, "Also set", &self.settings.join(", "))
     }
 }
