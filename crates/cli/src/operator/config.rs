@@ -24,7 +24,7 @@ const STANDARD_INPUT: &str = "-";
 /// Subcommand of `cairn admin config`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Show the settings, and the files and variables that pin them.
+    /// Show the settings, and the files and variables that pin them (the default).
     ///
     /// Secrets are never shown.
     Show {
@@ -79,9 +79,9 @@ struct CheckedFile {
 pub(super) fn run(
     cli: impl Fn() -> Result<Cli>,
     json: bool,
-    command: &ConfigCommand,
+    command: Option<&ConfigCommand>,
 ) -> Result<()> {
-    match command {
+    match command.unwrap_or(&ConfigCommand::Show { name: None, all: false }) {
         ConfigCommand::Show { name, all } => show(&cli()?, name.as_deref(), *all),
         ConfigCommand::Set {
             settings,
