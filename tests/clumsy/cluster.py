@@ -220,8 +220,8 @@ def replace_metadata_nodes(operator: ClusterOperator) -> None:
             operator.correct_members()
         operator.script("add", "meta", "--zone", operator.cluster.process(old)["zone"])
         operator.recover()
-        if operator.admin("remove-node", old).returncode:
-            raise Violation("command", f"remove-node fails\nstatus: {operator.status()}")
+        if operator.admin("node", "remove", old).returncode:
+            raise Violation("command", f"node remove fails\nstatus: {operator.status()}")
         operator.script("kill", old)
         operator.removed.add(old)
     if operator.has_outdated_members():

@@ -77,7 +77,7 @@ def give_a_node_another_key(operator: ClusterOperator) -> None:
     use(key_file)
     operator.mistakes.append(Mistake(f"{node} has another master key", lambda: use(operator.cluster.master_key)))
     operator.expect(lambda status: status.reports({"master-key"}), "unnoticed", f"{node} has another master key")
-    operator.admin("transfer-leader", "0", node)
+    operator.admin("metadata-group", "transfer-leader", "0", node)
     backup = ("backup", "verify", "--wait", "--timeout", "30s")
     if len(nodes) == 1:
         if operator.admin(*backup).returncode == 0:

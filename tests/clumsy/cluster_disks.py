@@ -64,7 +64,7 @@ def add_disks_and_follow_the_hint(operator: ClusterOperator) -> None:
     for node in operator.running("storage"):
         path = operator.cluster.directory / node / "added"
         operator.shell.run(f"mkdir {path}")
-        must(operator, "add-disk", node, str(path))
+        must(operator, "disk", "add", node, str(path))
     operator.expect(read_command, "unnoticed", "each node has two disks, but no hint names a better profile")
     must(operator, *read_command(operator.status())[0].split(), "--wait", "--timeout", f"{RECOVERY_SECONDS}s")
     operator.expect(

@@ -57,7 +57,7 @@ def shorten_the_retention_on_one_node(operator: ClusterOperator) -> None:
     restart_each(operator, [name])
     operator.mistakes.append(Mistake(f"{name} has another retention", remove_the_line))
     operator.expect(lambda status: status.reports({"backup-misconfigured"}), "unnoticed", "the nodes' settings differ")
-    operator.admin("transfer-leader", "0", name)
+    operator.admin("metadata-group", "transfer-leader", "0", name)
     for _ in range(3):
         operator.admin("backup", "now", "--wait", "--timeout", "20s")
     if gone := [point.name for point in points if not point.exists()]:

@@ -81,7 +81,7 @@ class Owner(Operator):
         self.machine.configuration.directories = self.disks[:first_count]
         self.start()
         for disk in self.disks[first_count:]:
-            self.must("add-disk", disk)
+            self.must("disk", "add", disk)
         self.master_keys = self.key_files()[0].read_text().split()
         self.shell.record(f"aws s3 mb s3://{BUCKET}")
         assert self.client().request("PUT").is_success

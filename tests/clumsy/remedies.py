@@ -43,9 +43,9 @@ def restart(owner: Owner) -> None:
 
 def replace_disk(owner: Owner, disk: Path) -> None:
     """Puts an empty disk in place of one that is missing or has failed, with the command that the status names."""
-    named = re.search(rf"`cairn admin (replace-disk \w+ --path {re.escape(str(disk))})`", str(owner.status()))
+    named = re.search(rf"`cairn admin (disk replace \w+ --path {re.escape(str(disk))})`", str(owner.status()))
     owner.shell.run(f"if [ -e {disk} ]; then mv {disk} {owner.new_place('scrap')}; fi; mkdir {disk}")
-    owner.must(*(named[1].split() if named else ("replace-disk", disk)))
+    owner.must(*(named[1].split() if named else ("disk", "replace", disk)))
 
 
 def replace_spoiled_disks(owner: Owner) -> None:

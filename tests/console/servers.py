@@ -89,7 +89,7 @@ class Server:
     def user(self, name: str | None = None) -> Person:
         """Creates a standalone user."""
         name = name or unique("user")
-        key = self.admin("user", "add", name)
+        key = self.admin("user", "create", "--standalone", name)
         return Person(name, key["access_key"], key["secret_key"], f"arn:aws:iam:::user/{name}")
 
     def iam_user(self, statements: Sequence[Mapping[str, Any]] = (), name: str | None = None) -> Person:

@@ -49,7 +49,7 @@ def test_pulled_disk_of_one_server_is_explained_and_replaced(
 ):
     server = start_server(directories=4)
     fill(server)
-    disk = server.admin("disks")[0]
+    disk = server.admin("disk", "list")[0]
     directory = Path(disk["directory"])
     directory.rename(directory.with_suffix(".away"))
     page = browsers.open(server, server.root)
@@ -82,7 +82,7 @@ def test_operator_finds_cause_in_one_click_and_disk_in_two(start_cluster: Callab
     cluster = start_cluster(*SMALL, "--gateways", "1", env={"CAIRN_CLUSTER_AWAY_GRACE": "2h"})
     gateway = cluster.gateways[0]
     fill(gateway)
-    disk = max(gateway.admin("disks"), key=lambda disk: disk["live_bytes"])
+    disk = max(gateway.admin("disk", "list"), key=lambda disk: disk["live_bytes"])
     killed = datetime.now(UTC).replace(microsecond=0)
     cluster.script("kill", disk["node"])
     page = browsers.open(gateway, gateway.root)
@@ -92,7 +92,7 @@ def test_operator_finds_cause_in_one_click_and_disk_in_two(start_cluster: Callab
     sentence.click()
     problem = page.get_by_role("region", name="Storage node unreachable")
     expect(problem).to_contain_text(f"{disk['node']} is unreachable")
-    expect(problem).to_contain_text(f"cairn admin remove-node {disk['node']} --wait")
+    expect(problem).to_contain_text(f"cairn admin node remove {disk['node']} --wait")
     expect(problem.get_by_role("group", name="Command line")).to_have_count(0)
     expect(fact(problem, "Consequence")).to_contain_text("parity")
     expect(fact(problem, "Waiting until")).to_contain_text("waits for the disk to return")
@@ -124,7 +124,7 @@ def test_effects_are_folded_away_and_a_drain_ends_the_wait(start_cluster: Callab
     effects.click()
     expect(card).to_be_visible()
     expect(fact(page, "Waiting until")).to_be_visible()
-    gateway.admin("drain", "storage-1")
+    gateway.admin("node", "drain", "storage-1")
     expect(fact(page, "Waiting until")).to_have_count(0)
 
 
@@ -197,7 +197,7 @@ def test_lost_disk_is_replaced_from_its_page(start_cluster: Callable[..., Cluste
     cluster = start_cluster(*SMALL, "--gateways", "1")
     gateway = cluster.gateways[0]
     fill(gateway)
-    disk = max(gateway.admin("disks"), key=lambda disk: disk["live_bytes"])
+    disk = max(gateway.admin("disk", "list"), key=lambda disk: disk["live_bytes"])
     page = browsers.open(gateway, gateway.root)
     page.goto("cluster")
     shutil.rmtree(disk["path"])
@@ -250,9 +250,9 @@ def test_disks_and_nodes_are_added_drained_and_removed(start_cluster: Callable[.
             gateway.shell(shown_command(page))
 
     def disks(field: str) -> dict[str, str]:
-        return {disk["path"]: disk[field] for disk in gateway.admin("disks")}
+        return {disk["path"]: disk[field] for disk in gateway.admin("disk", "list")}
 
-    node = max(gateway.admin("disks"), key=lambda disk: disk["live_bytes"])["node"]
+    node = max(gateway.admin("disk", "list"), key=lambda disk: disk["live_bytes"])["node"]
     change(node, "Remove node")
     expect(refusal(page)).to_contain_text("drain")
     (new := cluster.directory / "new").mkdir()
@@ -266,9 +266,9 @@ def test_disks_and_nodes_are_added_drained_and_removed(start_cluster: Callable[.
     assert disks("condition")[str(new)] != "draining"
 
     change(node, "Drain")
-    gateway.admin("drain", node, "--wait")
+    gateway.admin("node", "drain", node, "--wait")
     change(disk, "Remove disk")
-    assert shown_command(page).startswith(f"cairn admin remove-disk {disk}")
+    assert shown_command(page).startswith(f"cairn admin disk remove {disk}")
     cluster.script("kill", node)
     change(node, "Remove node")
     expect(notice(page)).to_contain_text(node)
@@ -301,13 +301,13 @@ def test_leader_moves_and_pages_outlast_the_quorum(start_cluster: Callable[..., 
     page = browsers.open(gateway, gateway.root)
     page.goto("nodes")
     check_page(page)
-    group = gateway.admin("groups")[0]
+    group = gateway.admin("metadata-group", "list")[0]
     leader = next(voter for voter in group["voters"] if voter != group["leader"])
     follow(page, "Move leader")
     page.get_by_label("Name of the new leader").fill(leader)
     press(page, "Move leader")
-    assert shown_command(page) == f"cairn admin transfer-leader 0 {leader}"
-    assert gateway.admin("groups")[0]["term"] > group["term"]
+    assert shown_command(page) == f"cairn admin metadata-group transfer-leader 0 {leader}"
+    assert gateway.admin("metadata-group", "list")[0]["term"] > group["term"]
 
     cluster.script("kill", "meta-1", "meta-2")
     page.goto("nodes")

@@ -103,7 +103,7 @@ def test_one_button_ends_keys_sessions_and_links(
     s3.put_object(Bucket=bucket, Key="a")
     everything = [{"Effect": "Allow", "Action": "*", "Resource": "*"}]
     person = server.iam_user(everything)
-    second = server.admin("user", "key-add", person.name, "--name", "backup")
+    second = server.admin("access-key", "create", person.name, "--name", "backup")
     token = server.client("sts", person).get_session_token()["Credentials"]
     temporary = boto3.Session(token["AccessKeyId"], token["SecretAccessKey"], token["SessionToken"], REGION)
     clients = [

@@ -41,7 +41,7 @@ def test_only_a_grant_by_name_in_the_default_account_opens_pages(start_server: C
 
     bounded, boundary = server.iam_user([OPERATE]), "arn:aws:iam::aws:policy/AmazonS3FullAccess"
     server.client("iam").put_user_permissions_boundary(UserName=bounded.name, PermissionsBoundary=boundary)
-    keys = server.admin("account", "add", "acme")
+    keys = server.admin("account", "create", "acme")
     account = Server(server.s3_url, server.console_url, Person("acme", keys["access_key"], keys["secret_key"]))
     for person in (bounded, account.root, account.iam_user([OPERATE])):
         assert not audiences(server, person), person.arn
@@ -52,7 +52,13 @@ def test_change_is_offered_to_maintainers_and_audited(start_server: Callable[...
     server = start_server(env=SETTING | {"CAIRN_AUDIT_FILE": str(log)})
     person = server.iam_user([OPERATE])
     observer, maintainer = Visitor(server, server.iam_user([VIEW])), Visitor(server, person)
-    for address in ("cluster", "nodes", f"disk?id={server.admin('disks')[0]['disk']}", "activity", "request?id=0"):
+    for address in (
+        "cluster",
+        "nodes",
+        f"disk?id={server.admin('disk', 'list')[0]['disk']}",
+        "activity",
+        "request?id=0",
+    ):
         reply = observer.get(address)
         assert (reply.status, "change-cluster" in reply.text) == (200, False), address
     assert "change-cluster" in maintainer.get("cluster").text

@@ -357,7 +357,7 @@ def test_role_is_created_and_changed_without_scripts(browsers: Browsers, server:
 
 @pytest.mark.full
 def test_account_sees_only_its_users_and_the_operator_sees_all(page: Page, browsers: Browsers, server: Server) -> None:
-    account = server.admin("account", "add", unique("acme"))
+    account = server.admin("account", "create", unique("acme"))
     owner, namesake = Person("acme", account["access_key"], account["secret_key"]), server.iam_user()
     own = browsers.open(server, owner)
     add_person(own, namesake.name)

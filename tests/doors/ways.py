@@ -133,7 +133,7 @@ def the_key_is_deleted_after_its_expiry(visit: Visit) -> Revocation:
 
     def revoke() -> None:
         wait()
-        visit.store.admin("user", "key-remove", visit.keys.access)
+        visit.store.admin("access-key", "delete", visit.keys.access)
 
     return revoke
 
@@ -176,7 +176,7 @@ def the_user_is_suspended(visit: Visit) -> Revocation:
 @way(END_OF_USER)
 def the_user_is_removed(visit: Visit) -> Revocation:
     add_user(visit)
-    return lambda: visit.store.admin("user", "remove", visit.name)
+    return lambda: visit.store.admin("user", "delete", visit.name)
 
 
 @way(END_OF_USER)
@@ -205,7 +205,7 @@ def the_key_is_deactivated(visit: Visit) -> Revocation:
 @way(END_OF_KEY)
 def the_key_is_deleted(visit: Visit) -> Revocation:
     add_user(visit)
-    return lambda: visit.store.admin("user", "key-remove", visit.keys.access)
+    return lambda: visit.store.admin("access-key", "delete", visit.keys.access)
 
 
 @way(END_OF_KEY)

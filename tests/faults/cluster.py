@@ -71,7 +71,7 @@ class Cluster(LocalCluster):
         wait_until(lambda: self.placed_nodes() == set(self.names("storage")), "all nodes are in placement groups")
 
     def placed_nodes(self) -> set[str]:
-        return {member["node"] for group in self.admin("placement-groups") for member in group["members"]}
+        return {member["node"] for group in self.admin("placement-group", "list") for member in group["members"]}
 
     def close(self) -> None:
         self.kill_all()

@@ -174,8 +174,8 @@ def disturbed_moves(run: Run) -> None:
         with Load(history, run.seed, clients=3):
             for number, fault in enumerate(faults):
                 drained = nodes[number % len(nodes)]
-                cluster.admin("drain", drained)
+                cluster.admin("node", "drain", drained)
                 disturb_move(run, cluster, fault)
-                cluster.admin("drain", drained, "--wait")
-                cluster.admin("drain", drained, "--cancel")
+                cluster.admin("node", "drain", drained, "--wait")
+                cluster.admin("node", "drain", drained, "--cancel")
         check_all(cluster, history)

@@ -84,7 +84,7 @@ def slow_disk(run: Run) -> None:
             return load.take_p99()
 
         def is_noticed() -> bool:
-            return any(listed["condition"] == "slow" for listed in cluster.admin("disks"))
+            return any(listed["condition"] == "slow" for listed in cluster.admin("disk", "list"))
 
         load.wait_for_writes(300)
         healthy = measure()

@@ -16,19 +16,19 @@ PLANNING_SECONDS = 5
 
 
 def group_count(cluster: Cluster) -> int:
-    return len(cluster.admin("placement-groups"))
+    return len(cluster.admin("placement-group", "list"))
 
 
 def add_disk(cluster: Cluster, node: str) -> None:
     disks = cluster.disks[node]
     disks.append(Disk(cluster.directory / node / f"disk-{len(disks) + 1}", GIB))
-    cluster.admin("add-disk", node, str(disks[-1].path))
+    cluster.admin("disk", "add", node, str(disks[-1].path))
 
 
 def replace_disk(cluster: Cluster, node: str, disk: Disk) -> None:
     disk.destroy()
     disk.replace()
-    cluster.admin("replace-disk", f"{node}:{disk.path}")
+    cluster.admin("disk", "replace", f"{node}:{disk.path}")
     cluster.wait_until_whole()
 
 

@@ -159,7 +159,7 @@ def restores_during_work(run: Run) -> None:
                 responses = in_parallel(history.read, untouched)
                 lost |= {key.name for key, read in zip(untouched, responses, strict=True) if read.status != 200}
                 reads += len(responses)
-                cluster.admin("drain", drained, "--cancel")
+                cluster.admin("node", "drain", drained, "--cancel")
             run.report(f"{len(lost)} of {len(untouched)} untouched objects lost in {reads:,} reads", is_met=not lost)
             check_all(cluster, history)
 
@@ -178,6 +178,6 @@ def relocate_for_a_while(run: Run, cluster: Cluster, drained: str) -> None:
     before = progress()
     cluster.admin("convert", "--all")
     time.sleep(run.chance.uniform(0, 6))
-    cluster.admin("drain", drained)
+    cluster.admin("node", "drain", drained)
     time.sleep(run.chance.uniform(0, 8))
     run.fired.update(kind for kind, count in progress().items() if count > before[kind])

@@ -134,7 +134,7 @@ class Workload:
         disk.mkdir(exist_ok=True)
         process = self.server.process
         wait_until(
-            lambda: self.admin("replace-disk", disk), "the disk is replaced", interval_seconds=1, process=process
+            lambda: self.admin("disk", "replace", disk), "the disk is replaced", interval_seconds=1, process=process
         )
         in_parallel(self.mixed, LARGE_CLIENTS, LARGE_CLIENTS)
         assert self.admin("census", "--wait", "--timeout", f"{TIMEOUT_SECONDS}s"), "shards are still lost"

@@ -25,9 +25,9 @@ pub mod manage;
 
 pub use commands::{
     Admin, Authenticate, MissingProcess, Outbound, PlaceChecker, WebsiteUrl, access, accounts,
-    activity, add_groups, alerting, backup, bucket_deletion, bucket_overview, census, clock, config,
-    convert, disks, drain, events, expiry, explain, feeds, history, iam, import, keys, links,
-    log_level, move_group, orphan_collector, placement, public_access, quotas, rebalance, removal,
-    repair, replication, requests, restore, rewind, scrub, storage_classes, top, trace, usage,
-    website,
+    activity, add_groups, alerting, backup, bucket_deletion, bucket_overview, census, clock,
+    config, convert, disks, drain, events, expiry, explain, feeds, history, iam, import, keys,
+    links, log_level, move_group, orphan_collector, placement, public_access, quotas, rebalance,
+    removal, repair, replication, requests, restore, rewind, scrub, storage_classes, top, trace,
+    usage, website,
 };

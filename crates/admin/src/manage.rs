@@ -152,7 +152,7 @@ impl ClusterManager {
 
 pub(crate) fn timed_out(what: &str) -> ChangeError {
     ChangeError::Incomplete(format!(
-        "{what} after {} s; the change continues in the background: check with `cairn admin groups`",
+        "{what} after {} s; the change continues in the background: check with `cairn admin metadata-group list`",
         MEMBERS_TIMEOUT.as_secs()
     ))
 }

@@ -132,7 +132,7 @@ impl Notice {
             message: format!("{path} is missing"),
             consequence: "One more failure loses data.".to_owned(),
             cure: "Mount it, or replace it.".to_owned(),
-            command: Some(format!("cairn admin replace-disk {path}")),
+            command: Some(format!("cairn admin disk replace {path}")),
             since: Timestamp::from_millis(1_800_000_000_000),
         };
         let lasting = (change != Change::Ended).then(|| alert.clone());

@@ -245,7 +245,7 @@ mod tests {
             notice.text(),
             "Problem: Disk missing: /mnt/d2\n/mnt/d2 is missing\nSince 2027-01-15 08:00 UTC (90 min ago).\n\n\
              Consequence: One more failure loses data.\n\nWhat to do: Mount it, or replace it.\n\n    \
-             cairn admin replace-disk /mnt/d2\n\nSent by Cairn (nas) at 2027-01-15 09:30 UTC."
+             cairn admin disk replace /mnt/d2\n\nSent by Cairn (nas) at 2027-01-15 09:30 UTC."
         );
     }
 
@@ -266,7 +266,7 @@ mod tests {
         notice.active[0].key = "8".to_owned();
         let text = notice.text();
         assert!(text.contains("Still open:\n- Problem: Disk missing: /mnt/d3"));
-        assert!(!text.contains("No problem") && !text.contains("replace-disk"));
+        assert!(!text.contains("No problem") && !text.contains("disk replace"));
     }
 
     #[test]

@@ -37,12 +37,12 @@ pub(crate) fn client(arguments: &TargetArguments) -> Result<AdminClient> {
         .map_or_else(|| local(arguments), Ok)
 }
 
-/// Returns the client for `prepare-stop`, which must never go on to another process. Blocks.
+/// Returns the client for `node prepare-stop`, which must never go on to another process. Blocks.
 pub(crate) fn one_process(arguments: &TargetArguments) -> Result<AdminClient> {
     let has_cluster = named_cluster(arguments, &Environment::of_process()?).is_some();
     ensure!(
         arguments.cluster.is_none() && (names_process(arguments) || !has_cluster),
-        "prepare-stop concerns one process: name it with --config or --console-address, and leave out --cluster"
+        "node prepare-stop concerns one process: name it with --config or --console-address, and leave out --cluster"
     );
     local(arguments)
 }

@@ -69,10 +69,10 @@ def replace_a_dead_disk(owner: Owner) -> None:
         remedies.replace_disk(owner, disk)
         return
     owner.shell.run(f"mkdir -p {disk}")
-    owner.machine.kill_during(owner.random.uniform(0.01, 0.15), "replace-disk", disk)
+    owner.machine.kill_during(owner.random.uniform(0.01, 0.15), "disk", "replace", disk)
     owner.start()
     if not owner.status().uses(disk):
-        owner.must("replace-disk", disk)
+        owner.must("disk", "replace", disk)
 
 
 def disks_with_old_copy(owner: Owner) -> list[Path]:

@@ -16,10 +16,10 @@ def perhaps_interrupt(owner: Owner, *arguments: object) -> bool:
 def add_a_disk(owner: Owner) -> None:
     disk = owner.new_disk()
     owner.shell.run(f"mkdir -p {disk}")
-    perhaps_interrupt(owner, "add-disk", disk)
-    owner.must("add-disk", disk)
+    perhaps_interrupt(owner, "disk", "add", disk)
+    owner.must("disk", "add", disk)
     owner.disks.append(disk)
-    owner.expect(lambda status: status.uses(disk), "command", "add-disk has succeeded, but the disk is not used")
+    owner.expect(lambda status: status.uses(disk), "command", "disk add has succeeded, but the disk is not used")
     if owner.random.random() < 0.3:
         owner.machine.configuration.directories.append(disk)
 
@@ -27,7 +27,7 @@ def add_a_disk(owner: Owner) -> None:
 @action(2, ["disks"], when=lambda owner: len(owner.disks) > 2 and not owner.mistakes)
 def remove_a_disk(owner: Owner) -> None:
     disk = owner.random.choice(owner.disks)
-    command = ("remove-disk", disk, "--wait", "--timeout", "90s")
+    command = ("disk", "remove", disk, "--wait", "--timeout", "90s")
     perhaps_interrupt(owner, *command)
     # The store is whole and nearly empty, so the server has no reason to refuse.
     owner.must(*command)

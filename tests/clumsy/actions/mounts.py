@@ -46,7 +46,7 @@ def mistype_a_directory(owner: Owner) -> None:
     index = owner.random.randrange(len(directories))
     disk = directories[index]
     if str(disk) not in map(str, owner.machine.server.arguments):
-        # The server finds a disk of `add-disk` by itself, so nothing would distinguish the typo from a further disk.
+        # The server finds a disk of `disk add` by itself, so nothing would distinguish the typo from a further disk.
         return
     directories[index] = typo = owner.random.choice((disk.with_name("ciarn"), owner.root / "mtn/cairn", disk.parent))
     if start_once_with(owner, directories):
@@ -68,7 +68,7 @@ def give_a_dead_disk_a_new_path(owner: Owner) -> None:
     owner.shell.run(f"mv {dead} {owner.new_place('scrap')}; mkdir -p {new}")
     directories[directories.index(dead)] = owner.disks[owner.disks.index(dead)] = new
     owner.start()
-    command = f"replace-disk {dead} --path {new}"
+    command = f"disk replace {dead} --path {new}"
     owner.expect(lambda status: command in str(status), "unnoticed", "the status does not name the new path")
     if any(new.iterdir()):
         raise Violation("guess", f"the server has written to {new}, while {dead} is missing")

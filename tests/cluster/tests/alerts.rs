@@ -43,7 +43,7 @@ fn each_change_is_announced_once_whoever_leads_and_also_without_a_majority() {
     cluster.control("kill", &["gateway-1"]);
     expect_message(&webhook, 2, "Problem: No gateway");
     let first = leader(&cluster);
-    cluster.admin_stdout(&["transfer-leader", "0"]);
+    cluster.admin_stdout(&["metadata-group", "transfer-leader", "0"]);
     assert_ne!(leader(&cluster), first);
 
     // The node that is left has never led, or leads no more.

@@ -191,7 +191,7 @@ fn shorter_retention_of_one_node_deletes_nothing_and_a_stored_setting_reaches_al
     cluster.wait_for_status("the nodes differ", |status| status.reports(&difference));
     let is_leading = || {
         cluster
-            .admin(&["transfer-leader", "0", odd])
+            .admin(&["metadata-group", "transfer-leader", "0", odd])
             .status
             .success()
             && root_leader(&cluster) == odd
@@ -233,7 +233,7 @@ fn deleted_bucket_comes_back_through_another_leader() {
     }
     let deletion = Request::new("DELETE", format!("/{bucket}"));
     runtime.block_on(client.perform(deletion)).unwrap();
-    cluster.admin_stdout(&["transfer-leader", "0"]);
+    cluster.admin_stdout(&["metadata-group", "transfer-leader", "0"]);
 
     let restored = json(&cluster, &["backup", "restore", &bucket], 0);
 

@@ -72,7 +72,7 @@ fn bucket_of_a_grown_cluster_is_converted_by_the_next_leader_and_survives_two_lo
     let id = start_while_paused(&cluster, &other);
     assert_eq!(due_blobs(&cluster, LOCKED), OBJECTS + 4);
 
-    cluster.admin_stdout(&["transfer-leader", "0"]);
+    cluster.admin_stdout(&["metadata-group", "transfer-leader", "0"]);
     cluster.admin_stdout(&["repair", "resume"]);
     cluster.admin_stdout(&["convert", "--wait", "--timeout=2m"]);
     let done = convert(&cluster, &[]).get(0).cloned().unwrap();
@@ -147,7 +147,7 @@ fn writes_without_one_of_three_machines_use_all_live_disks_and_return_to_the_wri
     let cluster = start_cluster("fallback", &arguments);
     let clients = cluster.clients();
     let bucket = create_buckets(&runtime, &cluster, "fallback", 1).remove(0);
-    let groups = || cluster.admin_stdout(&["placement-groups"]);
+    let groups = || cluster.admin_stdout(&["placement-group", "list"]);
     let uses_all_nodes =
         |group: &str| (1..=3).all(|node| group.contains(&format!("storage-{node}:")));
     let is_spread = wait::until(TIMEOUT, || groups().lines().skip(1).all(uses_all_nodes));
@@ -210,7 +210,7 @@ fn three_nodes_with_second_disks_keep_their_profile_until_the_hint_is_followed()
     for node in ["storage-1", "storage-2", "storage-3"] {
         let disk = cluster.directory().join(node).join("added");
         fs::create_dir(&disk).unwrap();
-        cluster.admin_stdout(&["add-disk", node, disk.to_str().unwrap()]);
+        cluster.admin_stdout(&["disk", "add", node, disk.to_str().unwrap()]);
     }
     // The planner adds groups only after it has chosen the profile.
     let has_grown = wait::until(TIMEOUT, || {
@@ -250,7 +250,7 @@ fn three_nodes_with_second_disks_keep_their_profile_until_the_hint_is_followed()
     cluster.control("start", &["storage-3"]);
     await_status(&cluster, "survives the loss of 1 disk, or 0 nodes");
     let is_recorded = wait::until(TIMEOUT, || {
-        let disks = cluster.admin_stdout(&["disks", "--json"]);
+        let disks = cluster.admin_stdout(&["disk", "list", "--json"]);
         disks.matches(r#""condition": "in""#).count() == 5
     });
     assert!(is_recorded);
@@ -258,7 +258,7 @@ fn three_nodes_with_second_disks_keep_their_profile_until_the_hint_is_followed()
     assert_exit(&prepared.unwrap(), 2, "disks of other nodes are lost");
     // The prepared node runs, so the status must explain why it takes no writes.
     cluster.kill(&["storage-2"]);
-    await_status(&cluster, "prepare-stop --cancel` for storage-1");
+    await_status(&cluster, "node prepare-stop --cancel` for storage-1");
     cluster.finish(&["failed to open a disk"]);
 }
 

@@ -12,9 +12,9 @@ use crate::fixture::{TIMEOUT, create_buckets, first_client, runtime, start_clust
 
 const OBJECTS: u8 = 6;
 
-/// Returns the rows of `cairn admin disks` for one node.
+/// Returns the rows of `cairn admin disk list` for one node.
 pub(crate) fn disks_of(cluster: &Cluster, node: &str) -> Vec<Value> {
-    let output = cluster.admin(&["disks", "--json"]);
+    let output = cluster.admin(&["disk", "list", "--json"]);
     print!("{}", String::from_utf8_lossy(&output.stderr));
     let mut disks: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap_or_default();
     disks.retain(|disk| disk["node"] == node);
@@ -61,7 +61,7 @@ fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
     let own = cluster.description().process("storage-1").data[0].clone();
     let foreign = cluster.description().process("storage-2").data[0].clone();
     let new = own.with_file_name("new-disk");
-    let add = ["add-disk", "storage-1", text(&new), "--json"];
+    let add = ["disk", "add", "storage-1", text(&new), "--json"];
     let dry_run = [&add[..], &["--dry-run"]].concat();
     let assert_both_refused = |reason| {
         assert_refused(&cluster, &dry_run, reason);
@@ -75,11 +75,11 @@ fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
     fs::copy(foreign.join("label"), new.join("label")).unwrap();
     assert_both_refused("belongs to node");
     fs::remove_file(new.join("label")).unwrap();
-    assert_refused(&cluster, &["add-disk", "storage-1", "disk"], "absolute");
+    assert_refused(&cluster, &["disk", "add", "storage-1", "disk"], "absolute");
     let nested = own.join("segments");
     assert_refused(
         &cluster,
-        &["add-disk", "storage-1", text(&nested)],
+        &["disk", "add", "storage-1", text(&nested)],
         "inside",
     );
 
@@ -94,7 +94,7 @@ fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
     wait_for_conditions(&cluster, "storage-1", &["in", "in"]);
 
     let own_name = format!("storage-1:{}", text(&own));
-    cluster.admin_stdout(&["remove-disk", &own_name, "--wait", "--timeout=2m"]);
+    cluster.admin_stdout(&["disk", "remove", &own_name, "--wait", "--timeout=2m"]);
     let is_closed = || {
         cluster
             .log_of("storage-1")
@@ -159,7 +159,7 @@ fn disk_that_vanishes_is_noticed_replaced_and_rebuilt_without_a_restart() {
     }
     let directory = cluster.description().process("storage-1").data[0].clone();
     let name = format!("storage-1:{}", text(&directory));
-    let replace = ["replace-disk", &name];
+    let replace = ["disk", "replace", &name];
     assert_refused(&cluster, &replace, "still in service");
 
     fs::remove_file(directory.join("label")).unwrap();
@@ -168,7 +168,7 @@ fn disk_that_vanishes_is_noticed_replaced_and_rebuilt_without_a_restart() {
     wait_for_conditions(&cluster, "storage-1", &["gone"]);
     fs::remove_dir_all(&directory).unwrap();
     fs::create_dir(&directory).unwrap();
-    let planned = cluster.admin_stdout(&["replace-disk", &name, "--dry-run"]);
+    let planned = cluster.admin_stdout(&["disk", "replace", &name, "--dry-run"]);
     assert!(planned.contains("in place of disk"), "{planned}");
     assert!(!directory.join("label").exists());
     cluster.admin_stdout(&replace);
@@ -193,7 +193,7 @@ fn disks_that_were_missing_at_the_start_are_replaced_in_other_directories() {
     let old = ["old-disk-1", "old-disk-2"].map(|name| {
         let path = own.with_file_name(name);
         fs::create_dir(&path).unwrap();
-        let added = cluster.admin_stdout(&["add-disk", "storage-1", text(&path), "--json"]);
+        let added = cluster.admin_stdout(&["disk", "add", "storage-1", text(&path), "--json"]);
         let added: Value = serde_json::from_str(&added).unwrap();
         (path, added["disk"].as_str().unwrap().to_owned())
     });
@@ -213,7 +213,7 @@ fn disks_that_were_missing_at_the_start_are_replaced_in_other_directories() {
         assert_eq!(row["recorded_path"], text(path), "{row}");
         let new = own.with_file_name(format!("new-disk-{number}"));
         fs::create_dir(&new).unwrap();
-        cluster.admin_stdout(&["replace-disk", disk, "--path", text(&new)]);
+        cluster.admin_stdout(&["disk", "replace", disk, "--path", text(&new)]);
     }
 
     let wait_until_healthy = || {

@@ -32,7 +32,11 @@ fn format_is_newest_in_a_new_cluster_and_waits_for_a_storage_node_in_an_old_one(
         assert_eq!(process["release"], status["version"], "{process}");
         assert_eq!(&process["format"], newest, "{process}");
     }
-    assert!(cluster.admin_stdout(&["nodes"]).contains("gateway-1"));
+    assert!(
+        cluster
+            .admin_stdout(&["node", "list"])
+            .contains("gateway-1")
+    );
     let log = fs::read_to_string(cluster.directory().join("logs/meta-1.log")).unwrap();
     assert!(!log.contains("watches for older gateways"), "{log}");
 
@@ -47,7 +51,7 @@ fn format_is_newest_in_a_new_cluster_and_waits_for_a_storage_node_in_an_old_one(
     let warning = "warning: metadata format 4 is not active yet: storage node storage-2";
     assert!(text.contains(warning), "{text}");
     for (name, reason) in [("storage-1", "is running"), ("meta-1", "no storage node")] {
-        let refused = cluster.admin(&["upgrade-without", name]);
+        let refused = cluster.admin(&["node", "upgrade-without", name]);
         let message = String::from_utf8_lossy(&refused.stderr);
         assert!(
             !refused.status.success() && message.contains(reason),
@@ -55,7 +59,7 @@ fn format_is_newest_in_a_new_cluster_and_waits_for_a_storage_node_in_an_old_one(
         );
     }
 
-    cluster.admin_stdout(&["upgrade-without", "storage-2"]);
+    cluster.admin_stdout(&["node", "upgrade-without", "storage-2"]);
     wait_for_json(&cluster, "the cluster watches for old gateways", |status| {
         let reasons = status["format"]["waiting_for"].to_string();
         status["format"]["active"] == 3 && reasons.contains("watches for older gateways")

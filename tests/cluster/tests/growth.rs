@@ -20,7 +20,7 @@ fn node_that_has_missed_the_arrival_of_the_leader_finds_it() {
     let pid = Pid::from_raw(pid.cast_signed()).unwrap();
     kill_process(pid, Signal::STOP).unwrap();
     cluster.run(&["add", "meta"]);
-    let transfer = || cluster.admin(&["transfer-leader", "0", "meta-2"]);
+    let transfer = || cluster.admin(&["metadata-group", "transfer-leader", "0", "meta-2"]);
     let has_moved = wait::until(TIMEOUT, || transfer().status.success());
     kill_process(pid, Signal::CONT).unwrap();
 

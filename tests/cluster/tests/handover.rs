@@ -33,7 +33,12 @@ fn leadership_transfer_under_load_fails_no_request() {
             .collect();
         let new_leader = (*rng.choose(&others)).clone();
         let started = Instant::now();
-        cluster.admin_stdout(&["transfer-leader", &group.group.to_string(), &new_leader]);
+        cluster.admin_stdout(&[
+            "metadata-group",
+            "transfer-leader",
+            &group.group.to_string(),
+            &new_leader,
+        ]);
         // The command has already confirmed the new leader. The cluster may move the leadership again at any
         // time to balance the nodes, so the test can only rely on the term having increased.
         cluster.wait_for_status("the group has a new term", |status| {

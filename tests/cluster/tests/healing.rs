@@ -120,7 +120,7 @@ fn groups_move_under_writes_while_the_coordinator_is_killed() {
     let traffic = Traffic::start(&runtime, &cluster, &mut rng, 3, DEFAULT_MIX);
     traffic.wait_for_operations(60);
 
-    cluster.admin_stdout(&["drain", "storage-1"]);
+    cluster.admin_stdout(&["node", "drain", "storage-1"]);
     // The first kill hits moves that are open. The second hits the fences, the closings or the removals.
     for event in ["opened a move", "closed a move"] {
         let coordinator = wait::poll(TIMEOUT, || {
@@ -165,7 +165,12 @@ fn blob_that_is_committed_after_its_move_is_on_the_new_disk() {
     });
 
     cluster.run(&["add", "storage"]);
-    let drains = || cluster.admin(&["drain", "storage-1"]).status.success();
+    let drains = || {
+        cluster
+            .admin(&["node", "drain", "storage-1"])
+            .status
+            .success()
+    };
     assert!(wait::until(TIMEOUT, drains));
     wait_for(&cluster, "the old copy is removed", |status| {
         disk(status, "storage-1")["state"] == "in service" && live_bytes(status, "storage-1") == 0
@@ -200,7 +205,7 @@ fn start(label: &str, nodes: usize, arguments: &[&str]) -> Cluster {
         // A drain is refused if the node's members have no other place.
         let is_used = || {
             let plan = cluster
-                .admin(&["drain", &node, "--dry-run", "--json"])
+                .admin(&["node", "drain", &node, "--dry-run", "--json"])
                 .stdout;
             serde_json::from_slice::<Value>(&plan).unwrap_or_default()["placement_groups"] != 0
         };

@@ -24,7 +24,7 @@ fn wrong_or_missing_master_key_is_reported_and_encrypts_nothing() {
     fs::write(&file, "0f".repeat(32)).unwrap();
     cluster.control("kill", &["gateway-2"]);
     cluster.control("start", &["gateway-2"]);
-    cluster.admin_stdout(&["user", "add", "zoe"]);
+    cluster.admin_stdout(&["user", "create", "--standalone", "zoe"]);
     cluster.control("kill", &["gateway-1"]);
     cluster.wait_for_status("the wrong key is a problem", |status| {
         status.reports("gateway-2 cannot decrypt 1 access key")
@@ -35,7 +35,7 @@ fn wrong_or_missing_master_key_is_reported_and_encrypts_nothing() {
         .health("/-/ready")
         .unwrap();
     assert_eq!((status, reason.trim()), (503, "wrong-master-key"));
-    let added = cluster.admin(&["user", "add", "ben"]);
+    let added = cluster.admin(&["user", "create", "--standalone", "ben"]);
     assert!(
         String::from_utf8_lossy(&added.stderr).contains("cannot decrypt"),
         "{added:?}"

@@ -119,7 +119,9 @@ fn rotate(users: &Users<'_>, old_key: &str, common: &Path, late: &Path) {
 
 impl Users<'_> {
     fn add(&self, id: &str) {
-        let added = self.cluster.admin_stdout(&["user", "add", id, "--json"]);
+        let added = self
+            .cluster
+            .admin_stdout(&["user", "create", "--standalone", id, "--json"]);
         let added: Value = serde_json::from_str(&added).unwrap();
         let description = self.cluster.description();
         let signer = Signer {

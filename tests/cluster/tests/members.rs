@@ -28,7 +28,7 @@ fn processes_start_after_all_configured_members_are_replaced_or_report_that_they
     fs::write(&state, "").unwrap();
     cluster.control("start", &["gateway-2"]);
     cluster.run(&["add", "meta"]);
-    cluster.admin_stdout(&["remove-node", "meta-1"]);
+    cluster.admin_stdout(&["node", "remove", "meta-1"]);
     cluster.control("stop", &["meta-1"]);
 
     let address = cluster.description().process("meta-2").address;
@@ -54,7 +54,7 @@ fn processes_start_after_all_configured_members_are_replaced_or_report_that_they
 #[test]
 fn cluster_without_a_gateway_has_a_problem() {
     let cluster = start("no-gateway", "--gateways=1");
-    assert_refused(&cluster, &["remove-node", "gateway-1"], "is a gateway");
+    assert_refused(&cluster, &["node", "remove", "gateway-1"], "is a gateway");
     cluster.control("kill", &["gateway-1"]);
     cluster.wait_for_status("the outage is reported", |status| {
         status.reports("no gateway runs")

@@ -27,7 +27,7 @@ const SMALL_CLUSTER: [&str; 10] = [
 fn lead(cluster: &Cluster, name: &str) {
     for (group, name) in [("0", "meta-2"), ("1", name)] {
         assert!(wait::until(TIMEOUT, || cluster
-            .admin(&["transfer-leader", group, name])
+            .admin(&["metadata-group", "transfer-leader", group, name])
             .status
             .success()));
     }

@@ -60,9 +60,9 @@ fn removed_leader_hands_over_its_groups_while_it_keeps_running() {
 
     for voters in [2, 1] {
         let leader = root_leader(&cluster);
-        cluster.admin_stdout(&["transfer-leader", "1", &leader]);
-        cluster.admin_stdout(&["remove-node", &leader, "--dry-run"]);
-        cluster.admin_stdout(&["remove-node", &leader]);
+        cluster.admin_stdout(&["metadata-group", "transfer-leader", "1", &leader]);
+        cluster.admin_stdout(&["node", "remove", &leader, "--dry-run"]);
+        cluster.admin_stdout(&["node", "remove", &leader]);
 
         let status = cluster.status();
         assert!(
@@ -75,8 +75,12 @@ fn removed_leader_hands_over_its_groups_while_it_keeps_running() {
         assert_serves(&cluster, &buckets);
     }
     let last = root_leader(&cluster);
-    assert_refused(&cluster, &["remove-node", &last, "--dry-run"], "last voter");
-    let refusal = cluster.admin(&["remove-node", &last, "--json"]);
+    assert_refused(
+        &cluster,
+        &["node", "remove", &last, "--dry-run"],
+        "last voter",
+    );
+    let refusal = cluster.admin(&["node", "remove", &last, "--json"]);
     let refusal: serde_json::Value = serde_json::from_slice(&refusal.stderr).unwrap();
     assert_eq!(refusal["error"], "the last voter cannot be removed");
     assert_eq!(user.stop(&runtime).1, Vec::<String>::new());
@@ -90,7 +94,8 @@ fn moved_group_has_only_the_chosen_voters_until_one_of_them_is_removed() {
     let buckets = create_buckets(&runtime, &cluster, "move", DATA_GROUPS);
     let user = SdkUser::start(&runtime, &cluster, "gateway-1");
     let voters = |group| cluster.status().group(group).unwrap().voters.clone();
-    let move_to = |nodes: &[&str]| cluster.admin_stdout(&[&["move-group", "1"], nodes].concat());
+    let move_to =
+        |nodes: &[&str]| cluster.admin_stdout(&[&["metadata-group", "move", "1"], nodes].concat());
     let all = voters(0);
     let chosen = ["meta-3", "meta-4", "meta-5"];
     for (command, reason) in [
@@ -108,12 +113,12 @@ fn moved_group_has_only_the_chosen_voters_until_one_of_them_is_removed() {
     move_to(&[&chosen[..], &["--dry-run"]].concat());
     assert_eq!(voters(1), all);
 
-    cluster.admin_stdout(&["transfer-leader", "1", "meta-1"]);
+    cluster.admin_stdout(&["metadata-group", "transfer-leader", "1", "meta-1"]);
     move_to(&chosen);
     assert_eq!(voters(1), chosen);
     assert_eq!(voters(2), all);
     assert_serves(&cluster, &buckets);
-    cluster.admin_stdout(&["add-node", "meta-1"]);
+    cluster.admin_stdout(&["node", "add", "meta-1"]);
     cluster.wait_for_status("healthy, and the learners have the same data", |status| {
         let group = status.group(1).unwrap();
         status.problems.is_empty() && group.replicas.len() == 5 && group.agrees() == Some(true)
@@ -122,7 +127,7 @@ fn moved_group_has_only_the_chosen_voters_until_one_of_them_is_removed() {
     assert_eq!(voters(1), all);
 
     move_to(&chosen);
-    cluster.admin_stdout(&["remove-node", "meta-5"]);
+    cluster.admin_stdout(&["node", "remove", "meta-5"]);
     assert_eq!(voters(1), all[..4]);
     assert_serves(&cluster, &buckets);
     assert_eq!(user.stop(&runtime).1, Vec::<String>::new());
@@ -133,7 +138,7 @@ fn moved_group_has_only_the_chosen_voters_until_one_of_them_is_removed() {
 fn retired_node_votes_until_it_has_left_its_groups() {
     let cluster = start_cluster("retired-voter", &arguments("5"));
     let buckets = create_buckets(&runtime(), &cluster, "retired", DATA_GROUPS);
-    cluster.admin_stdout(&["move-group", "1", "meta-3", "meta-4", "meta-5"]);
+    cluster.admin_stdout(&["metadata-group", "move", "1", "meta-3", "meta-4", "meta-5"]);
     cluster.kill(&["meta-4", "meta-5"]);
     let changes = || {
         let words = ["changing the members of a group", "group=0"];
@@ -157,7 +162,7 @@ fn retired_node_votes_until_it_has_left_its_groups() {
     assert_serves(&cluster, &buckets);
 
     // The groups keep a voter until its replacement is up to date or removed.
-    cluster.admin_stdout(&["remove-node", "meta-5"]);
+    cluster.admin_stdout(&["node", "remove", "meta-5"]);
     let has_exited = || log_lines(&cluster, "meta-5", &["cairn: ", "the node id is retired"]) > 0;
     assert!(
         wait::until(TIMEOUT, has_exited),
@@ -198,7 +203,7 @@ fn idle_groups_become_dormant_and_survive_the_death_of_their_leader() {
     let cluster = start_cluster("dormant", &arguments("3"));
     let buckets = create_buckets(&runtime(), &cluster, "dormant", DATA_GROUPS);
     let leader = root_leader(&cluster);
-    cluster.admin_stdout(&["transfer-leader", "1", &leader]);
+    cluster.admin_stdout(&["metadata-group", "transfer-leader", "1", &leader]);
     let dormant = || cluster.metric_sum(Role::Meta, "cairn_raft_dormant_groups", &[]);
     // The root group and two data groups, on three nodes.
     assert!(wait::until(TIMEOUT, || dormant() == 9), "{}", dormant());
@@ -227,7 +232,7 @@ fn majority_replaces_a_leader_that_reaches_only_one_follower() {
         let buckets = create_buckets(&runtime(), &cluster, "partial", DATA_GROUPS);
         let leader = root_leader(&cluster);
         let description = cluster.description();
-        cluster.admin_stdout(&["transfer-leader", "1", &leader]);
+        cluster.admin_stdout(&["metadata-group", "transfer-leader", "1", &leader]);
         let mut followers = description.names(Role::Meta);
         followers.retain(|name| *name != leader);
 

@@ -31,7 +31,7 @@ fn other_gateway_continues_at_the_cursor_of_a_killed_one() {
     };
     // The bucket goes to a group that is younger than the gateways.
     roots[0].send(Request::new("PUT", "/older")).ok();
-    cluster.admin_stdout(&["add-groups", "--total=2"]);
+    cluster.admin_stdout(&["metadata-group", "add", "--total=2"]);
     roots[0].send(Request::new("PUT", "/bucket")).ok();
     roots[0]
         .send(put_rules(

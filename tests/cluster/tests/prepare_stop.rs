@@ -1,4 +1,4 @@
-//! `cairn admin prepare-stop` keeps work away from a process, and lets the nodes of a role take turns.
+//! `cairn admin node prepare-stop` keeps work away from a process, and lets the nodes of a role take turns.
 
 use std::net::TcpStream;
 use std::process::{Child, Command, Output, Stdio};
@@ -58,7 +58,7 @@ fn metadata_nodes_take_turns_and_keep_no_leadership() {
     };
     let term = wait_until_it_leads_nothing(first).group(1).unwrap().term;
     // The command may miss the moment in which the node leads, so its result does not matter.
-    cluster.admin(&["transfer-leader", "1", first]);
+    cluster.admin(&["metadata-group", "transfer-leader", "1", first]);
     assert!(wait_until_it_leads_nothing(first).group(1).unwrap().term > term);
 
     let impatient = prepare_stop(&cluster, "meta-3", &["--timeout", "1s"]).output();
@@ -87,7 +87,11 @@ fn gateway_keeps_serving_and_waits_its_drain_delay_once() {
     let mut stranger = prepare_stop(&cluster, "gateway-1", &[]);
     stranger.env("CAIRN_ROOT_SECRET_KEY", "not-the-secret-key");
     assert_exit(&stranger.output().unwrap(), 1, "SignatureDoesNotMatch");
-    assert_exit(&cluster.admin(&["prepare-stop"]), 1, "concerns one process");
+    assert_exit(
+        &cluster.admin(&["node", "prepare-stop"]),
+        1,
+        "concerns one process",
+    );
     assert_eq!(readiness(&cluster, "gateway-1"), "ready");
     let address = cluster.description().process("gateway-1").address;
     let mc_ready = || fetch(address, "/minio/health/cluster", TIMEOUT).unwrap();
@@ -144,7 +148,7 @@ pub(crate) fn prepare_stop(cluster: &Cluster, name: &str, arguments: &[&str]) ->
     let description = cluster.description();
     let mut command = Command::new(binary().unwrap());
     command
-        .args(["admin", "prepare-stop", "--config"])
+        .args(["admin", "node", "prepare-stop", "--config"])
         .arg(&description.process(name).config)
         .args(arguments)
         .env("CAIRN_ROOT_ACCESS_KEY", &description.access_key)

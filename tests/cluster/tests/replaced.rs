@@ -34,11 +34,11 @@ fn missing_disk_is_replaced_by_the_command_or_at_a_start() {
     let cluster = cluster_without_first_disk("replaced-disk", "1", "3");
     cluster.control("start", &["storage-1"]);
     cluster.wait_for_status("the empty directory is no replacement yet", |status| {
-        status.reports("is missing; up to 6 blobs lack shards") && status.reports("replace-disk")
+        status.reports("is missing; up to 6 blobs lack shards") && status.reports("disk replace")
     });
     let directories = cluster.description().process("storage-1").data.clone();
     let name = format!("storage-1:{}", directories[0].display());
-    cluster.admin_stdout(&["replace-disk", &name]);
+    cluster.admin_stdout(&["disk", "replace", &name]);
     wait_until_rebuilt(&cluster);
 
     cluster.control("stop", &["storage-1"]);

@@ -34,7 +34,7 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
     let callers = |name| user_and_session(&cluster.roots()[0], name);
     let mut kept_callers = callers("in-snapshot").to_vec();
     let writer = json(&cluster, &["backup", "now", "--wait"], 0)["node"].clone();
-    cluster.admin_stdout(&["transfer-leader", "0"]);
+    cluster.admin_stdout(&["metadata-group", "transfer-leader", "0"]);
     // All data keys now need a version of the cluster key that only the log of the backup has.
     cluster.admin_stdout(&["key", "rotate", "default"]);
     kept.extend(write(&runtime, &cluster, "in-log"));
@@ -115,7 +115,7 @@ fn disks_alone_restore_all_metadata_after_an_election_a_drain_and_the_loss_of_a_
     let cluster = start("restore-disks", &[]);
     let mut kept = write(&runtime, &cluster, "in-snapshot");
     let first = json(&cluster, &["backup", "now", "--wait"], 0);
-    cluster.admin_stdout(&["transfer-leader", "0"]);
+    cluster.admin_stdout(&["metadata-group", "transfer-leader", "0"]);
     kept.extend(write(&runtime, &cluster, "in-log"));
     let callers = user_and_session(&cluster.roots()[0], "in-log");
     let second = json(&cluster, &["backup", "verify", "--wait"], 0);
@@ -189,14 +189,14 @@ fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_re
     json(&cluster, &["convert", &kept[0], "--wait"], 0);
     json(&cluster, &["convert", &kept[1]], 0);
     await_output("status", "conversions and transitions are waiting");
-    json(&cluster, &["drain", "storage-1"], 0);
+    json(&cluster, &["node", "drain", "storage-1"], 0);
     await_output("status", "a move cannot finish until the backup");
     let held = json(&cluster, &["backup"], 2)["held_bytes"]
         .as_u64()
         .unwrap();
     assert_eq!(held / LENS[1], 1, "only the first bucket is converted");
     assert_refused(
-        &cluster.admin(&["remove-node", "storage-1"]),
+        &cluster.admin(&["node", "remove", "storage-1"]),
         "use the disks",
     );
 
@@ -208,17 +208,17 @@ fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_re
     cluster.run(&["up"]);
     assert_readable(&runtime, &cluster, &kept);
 
-    let drain = json(&cluster, &["drain", "storage-1"], 0);
+    let drain = json(&cluster, &["node", "drain", "storage-1"], 0);
     assert!(drain["warnings"].to_string().contains("promote"), "{drain}");
     await_output("status", "`cairn admin promote`, and keep the old disks");
     assert_refused(
-        &cluster.admin(&["add-groups", "--total=3"]),
+        &cluster.admin(&["metadata-group", "add", "--total=3"]),
         "cairn admin promote",
     );
 
     assert_eq!(json(&cluster, &["collector", "on"], 0)["is_quiet"], false);
     json(&cluster, &["convert", "--all", "--wait"], 0);
-    json(&cluster, &["drain", "storage-1", "--wait"], 0);
+    json(&cluster, &["node", "drain", "storage-1", "--wait"], 0);
     assert_eq!(
         json(&cluster, &["backup", "now", "--wait"], 0)["held_bytes"],
         0
@@ -244,14 +244,18 @@ fn groups_that_were_added_while_a_node_was_down_get_the_new_buckets_and_are_rest
         ),
         ("--total=1001", "cannot have more data groups"),
     ] {
-        assert_refused(&cluster.admin(&["add-groups", total]), reason);
+        assert_refused(&cluster.admin(&["metadata-group", "add", total]), reason);
     }
-    json(&cluster, &["add-groups", "--total=9", "--dry-run"], 0);
+    json(
+        &cluster,
+        &["metadata-group", "add", "--total=9", "--dry-run"],
+        0,
+    );
     cluster.control("stop", &["meta-3"]);
 
     for added in [2, 0] {
         assert_eq!(
-            json(&cluster, &["add-groups", "--total=4"], 0)["added"],
+            json(&cluster, &["metadata-group", "add", "--total=4"], 0)["added"],
             added
         );
     }

@@ -20,8 +20,11 @@ fn node_is_drained_and_removed_under_writes_and_takes_no_data_until_it_is_brough
     let cluster = start("shrinking", "4", "2+1");
     let traffic = Traffic::start(&runtime, &cluster, &mut rng, 2, DEFAULT_MIX);
     traffic.wait_for_operations(30);
-    assert_refused(&cluster.admin(&["remove-node", "storage-1"]), "add --wait");
-    let plan = json(&cluster, &["drain", "storage-1", "--dry-run"]);
+    assert_refused(
+        &cluster.admin(&["node", "remove", "storage-1"]),
+        "add --wait",
+    );
+    let plan = json(&cluster, &["node", "drain", "storage-1", "--dry-run"]);
     assert_ne!(plan["moves"], Value::Array(Vec::new()));
     assert_eq!(disk_of(&cluster, "storage-1")["state"], "in");
 
@@ -30,25 +33,25 @@ fn node_is_drained_and_removed_under_writes_and_takes_no_data_until_it_is_brough
     let nodes = ["storage-1", "storage-2"];
     let outputs = thread::scope(|scope| {
         let cluster = &cluster;
-        let drains = nodes.map(|node| scope.spawn(move || cluster.admin(&["drain", node])));
+        let drains = nodes.map(|node| scope.spawn(move || cluster.admin(&["node", "drain", node])));
         drains.map(|drain| drain.join().unwrap())
     });
     let winner = usize::from(outputs[1].status.success());
     assert!(outputs[winner].status.success(), "{outputs:?}");
     assert_refused(&outputs[1 - winner], "needs 3 usable disks");
     let node = nodes[winner];
-    let paused = cluster.admin(&["remove-node", node, "--wait", "--timeout=1s"]);
+    let paused = cluster.admin(&["node", "remove", node, "--wait", "--timeout=1s"]);
     assert_eq!(paused.status.code(), Some(2), "{paused:?}");
 
     cluster.admin_stdout(&["repair", "resume"]);
-    run_to_end(&cluster, &["remove-node", node]);
+    run_to_end(&cluster, &["node", "remove", node]);
     cluster.control("stop", &[node]);
     traffic.wait_for_operations(20);
     cluster.control("start", &[node]);
     traffic.wait_for_operations(20);
     assert_eq!(disk_of(&cluster, node)["state"], "draining");
     assert_eq!(
-        json(&cluster, &["drain", node, "--dry-run"])["placement_groups"],
+        json(&cluster, &["node", "drain", node, "--dry-run"])["placement_groups"],
         0
     );
 
@@ -56,7 +59,7 @@ fn node_is_drained_and_removed_under_writes_and_takes_no_data_until_it_is_brough
     traffic.stop(&runtime).check(&runtime, &cluster);
     assert!(failures.is_empty(), "{failures:?}");
     run_to_end(&cluster, &["repair"]);
-    cluster.admin_stdout(&["drain", "--cancel", node]);
+    cluster.admin_stdout(&["node", "drain", "--cancel", node]);
     assert_eq!(disk_of(&cluster, node)["state"], "in");
     cluster.finish(&[]);
 }
@@ -74,15 +77,21 @@ fn disk_of_a_dead_node_is_removed_without_the_grace() {
         cluster.description().process("storage-3").data[0].display()
     );
     assert_eq!(
-        json(&cluster, &["drain", &path, "--dry-run"])["disks"][0],
+        json(&cluster, &["disk", "drain", &path, "--dry-run"])["disks"][0],
         id
     );
     cluster.control("kill", &["storage-3"]);
-    assert_refused(&cluster.admin(&["drain", "storage-2"]), "storage-3 (");
-    assert_refused(&cluster.admin(&["drain", "meta-1"]), "is a metadata node");
+    assert_refused(
+        &cluster.admin(&["node", "drain", "storage-2"]),
+        "storage-3 (",
+    );
+    assert_refused(
+        &cluster.admin(&["node", "drain", "meta-1"]),
+        "is a metadata node",
+    );
 
-    run_to_end(&cluster, &["remove-disk", &id[..8]]);
-    cluster.admin_stdout(&["remove-disk", &id]);
+    run_to_end(&cluster, &["disk", "remove", &id[..8]]);
+    cluster.admin_stdout(&["disk", "remove", &id]);
     cluster.run(&["remove", "storage-3"]);
 
     assert_eq!(json(&cluster, &["census"])["under_replicated_versions"], 0);
@@ -99,12 +108,13 @@ fn data_leaves_a_disk_with_a_low_weight_unless_rebalancing_is_paused() {
     cluster.admin_stdout(&["rebalance", "pause"]);
     write_objects(&cluster, 40, 4 * MIB);
     // The sizes of placement groups come from the periodic census.
-    let has_moves =
-        || json(&cluster, &["set-weight", "storage-1", "1", "--dry-run"])["moves"][0].is_object();
+    let has_moves = || {
+        json(&cluster, &["disk", "weight", "storage-1", "1", "--dry-run"])["moves"][0].is_object()
+    };
     assert!(wait::until(TIMEOUT, has_moves), "no move is planned");
     assert_eq!(disk_of(&cluster, "storage-1")["weight_percent"], 100);
 
-    cluster.admin_stdout(&["set-weight", "storage-1", "1%"]);
+    cluster.admin_stdout(&["disk", "weight", "storage-1", "1%"]);
     let paused = cluster.admin(&["rebalance", "--wait", "--timeout=1s"]);
     assert_eq!(paused.status.code(), Some(2), "{paused:?}");
     assert_eq!(json(&cluster, &["rebalance"])["open_moves"], 0);
@@ -132,7 +142,7 @@ fn start(label: &str, nodes: &str, profile: &str) -> Cluster {
     for number in 1..=nodes.parse::<u8>().unwrap() {
         let node = format!("storage-{number}");
         let is_used = || {
-            let output = cluster.admin(&["drain", &node, "--dry-run", "--json"]);
+            let output = cluster.admin(&["node", "drain", &node, "--dry-run", "--json"]);
             let plan = serde_json::from_slice::<Value>(&output.stdout);
             plan.is_ok_and(|plan| plan["placement_groups"] != 0)
         };

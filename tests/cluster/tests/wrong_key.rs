@@ -47,7 +47,7 @@ fn node_that_has_missed_a_rotation_leaves_the_backups_to_another() {
         if cluster.log_of(stale).contains("handed over group 0") {
             return true;
         }
-        cluster.admin(&["transfer-leader", "0", stale]);
+        cluster.admin(&["metadata-group", "transfer-leader", "0", stale]);
         false
     };
     assert!(wait::until(TIMEOUT, has_led_and_resigned));
@@ -108,7 +108,7 @@ fn only_node_changes_no_backup_while_its_key_is_unrelated() {
 fn start_with_backup(label: &str, nodes: &str, place: &Path) -> Cluster {
     let destination = format!("--set=backup.destination={}", place.display());
     let cluster = start(label, &[nodes, &destination, "--set=backup.retention=1ms"]);
-    cluster.admin_stdout(&["user", "add", "zoe"]);
+    cluster.admin_stdout(&["user", "create", "--standalone", "zoe"]);
     json(&cluster, &["backup", "now", "--wait"], 0);
     cluster
 }

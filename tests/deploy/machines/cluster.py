@@ -283,7 +283,7 @@ class Cluster(MachineTest):
             self.assertIn("cairn1: restarted already", self.operate(restart))
         for machine, ids in zip(self.three, before, strict=True):
             self.assertFalse(set(ids) & set(process_ids(machine)))
-            # systemd ignores the result of `prepare-stop`, so only the log shows it.
+            # systemd ignores the result of `node prepare-stop`, so only the log shows it.
             for role in ROLES:
                 log = machine.shell(f"journalctl --unit cairn-{role} --output cat")
                 self.assertRegex(log, r"(?m)^[a-z ]+: the process can be stopped$")

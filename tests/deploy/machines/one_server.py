@@ -94,7 +94,7 @@ class OneServer(MachineTest):
     def test_2_disk_is_replaced(self):
         self.server.shell(f"systemctl stop cairn; rm -r /mnt/disk2/cairn; systemctl start cairn; {WAIT}")
         self.assert_photo()
-        self.follow(EMERGENCIES, "-m 700 /mnt/disk2/cairn", "admin replace-disk", "admin repair")
+        self.follow(EMERGENCIES, "-m 700 /mnt/disk2/cairn", "admin disk replace", "admin repair")
         self.wait_until_safe()
 
     def test_3_server_starts_without_a_directory_of_another_owner(self):

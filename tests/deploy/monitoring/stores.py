@@ -28,7 +28,7 @@ class Store:
     s3: Any
     admin_command: Sequence[str | Path]
     environment: Mapping[str, str]
-    # Directory of the disk that dies, and its name for `replace-disk`.
+    # Directory of the disk that dies, and its name for `disk replace`.
     disk: Path
     disk_name: str
 
@@ -64,7 +64,7 @@ class Store:
 
     def replace_disk(self) -> None:
         self.disk.mkdir(exist_ok=True)
-        self.admin("replace-disk", self.disk_name)
+        self.admin("disk", "replace", self.disk_name)
 
 
 @contextlib.contextmanager

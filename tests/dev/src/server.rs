@@ -356,7 +356,7 @@ impl Server {
     /// # Panics
     /// If `cairn admin` fails.
     pub fn add_account(&self, name: &str, number: &str) -> Caller {
-        self.add_with_key(name, &["account", "add", name, "--id", number])
+        self.add_with_key(name, &["account", "create", name, "--id", number])
     }
 
     /// Creates a standalone user, who owns buckets and needs no policy for them.
@@ -364,7 +364,7 @@ impl Server {
     /// # Panics
     /// If `cairn admin` fails.
     pub fn add_standalone_user(&self, id: &str) -> Caller {
-        self.add_with_key(id, &["user", "add", id])
+        self.add_with_key(id, &["user", "create", "--standalone", id])
     }
 
     /// Runs a command that adds a user or an account, with keys that are derived from `name`.

@@ -49,16 +49,16 @@ fn is_accepted(caller: &Caller) -> bool {
 #[test]
 fn account_is_suspended_and_removed_with_its_users_and_sessions() {
     let (_scratch, server) = one_disk_server("account-life", &[]);
-    let root = new_key(&server, "account add acme --email it@example.com");
+    let root = new_key(&server, "account create acme --email it@example.com");
     let listed = admin(&server, "account list");
     let number = listed[0]["id"].as_str().unwrap();
     assert_eq!(listed[0]["email"], "it@example.com");
     assert_eq!(root.arn(), format!("arn:aws:iam::{number}:root"));
-    let second = new_key(&server, "account key-add acme");
+    let second = new_key(&server, "access-key create --account acme");
     assert_eq!(second.arn(), root.arn());
     admin(
         &server,
-        &format!("account key-remove {}", second.signer.access_key),
+        &format!("access-key delete {}", second.signer.access_key),
     );
     assert!(!is_accepted(&second));
     let user = root.create_user("alice");
@@ -69,12 +69,12 @@ fn account_is_suspended_and_removed_with_its_users_and_sessions() {
     assert_eq!(accepted(), [false; 3]);
     admin(&server, &format!("account set {number} --suspended false"));
     root.send(Request::new("PUT", "/reports")).ok();
-    assert_refused(&server, "account remove renamed", "owns bucket reports");
-    assert_refused(&server, &format!("user remove {number}"), "does not exist");
+    assert_refused(&server, "account delete renamed", "owns bucket reports");
+    assert_refused(&server, &format!("user delete {number}"), "does not exist");
     assert_eq!(accepted(), [true; 3]);
 
     root.send(Request::new("DELETE", "/reports")).ok();
-    admin(&server, "account remove renamed");
+    admin(&server, "account delete renamed");
     server.add_account("acme", number);
     assert_eq!(accepted(), [false; 3]);
     assert_eq!(admin(&server, "user list").to_string(), "[]");
@@ -84,27 +84,42 @@ fn account_is_suspended_and_removed_with_its_users_and_sessions() {
 fn names_numbers_and_keys_that_collide_are_refused_without_any_effect() {
     let (_scratch, server) = one_disk_server("account-collisions", &[]);
     server.add_account("acme", ACME);
-    admin(&server, "user add 555555555555 --tenant 444444444444");
+    admin(
+        &server,
+        "user create --standalone 555555555555 --tenant 444444444444",
+    );
     let key = server.root().create_user("alice").signer.access_key;
     let state = || [admin(&server, "user list"), admin(&server, "account list")];
     let before = state();
     for (command, reason) in [
-        ("account add Acme", "already has the name acme"),
-        ("account add b --id 111122223333", "already exists"),
-        ("account add b --id 555555555555", "user 555555555555"),
-        ("account add b --id 444444444444", "is the tenant of"),
-        ("account add b --id 000000000000", "default account"),
-        ("account add b --id 123", "12 digits"),
-        ("account add 111122223333", "number of another account"),
-        (&format!("account add b --access-key {key}"), "in use"),
-        ("account remove 555555555555", "does not exist"),
-        ("account key-add alice", "does not exist"),
-        ("user add ALICE", "already exists"),
-        ("user add 111122223333", "account 111122223333"),
-        ("user add b --tenant 111122223333", "number of an account"),
-        ("user add 111122223333$b", "number of an account"),
-        (&format!("user add b --access-key {key}"), "in use"),
-        ("user key-add alice --access-key acmekey", "in use"),
+        ("account create Acme", "already has the name acme"),
+        ("account create b --id 111122223333", "already exists"),
+        ("account create b --id 555555555555", "user 555555555555"),
+        ("account create b --id 444444444444", "is the tenant of"),
+        ("account create b --id 000000000000", "default account"),
+        ("account create b --id 123", "12 digits"),
+        ("account create 111122223333", "number of another account"),
+        (&format!("account create b --access-key {key}"), "in use"),
+        ("account delete 555555555555", "does not exist"),
+        ("access-key create --account alice", "does not exist"),
+        ("user create --standalone ALICE", "already exists"),
+        (
+            "user create --standalone 111122223333",
+            "account 111122223333",
+        ),
+        (
+            "user create --standalone b --tenant 111122223333",
+            "number of an account",
+        ),
+        (
+            "user create --standalone 111122223333$b",
+            "number of an account",
+        ),
+        (
+            &format!("user create --standalone b --access-key {key}"),
+            "in use",
+        ),
+        ("access-key create alice --access-key acmekey", "in use"),
         ("user set alice --email a@example.com", "no display name"),
     ] {
         assert_refused(&server, command, reason);
@@ -135,11 +150,11 @@ fn user_commands_handle_iam_users_by_name_and_by_arn() {
             admin(&server, &format!("user show {name}"))["id"],
             user.arn()
         );
-        let second = new_key(&server, &format!("user key-add {name}"));
+        let second = new_key(&server, &format!("access-key create {name}"));
         assert_eq!(second.arn(), user.arn());
         admin(
             &server,
-            &format!("user key-remove {}", user.signer.access_key),
+            &format!("access-key delete {}", user.signer.access_key),
         );
         assert!(!is_accepted(user));
         for is_suspended in [true, false] {
@@ -149,9 +164,9 @@ fn user_commands_handle_iam_users_by_name_and_by_arn() {
             );
             assert_eq!(is_accepted(&second), !is_suspended);
         }
-        admin(&server, &format!("user remove {name}"));
+        admin(&server, &format!("user delete {name}"));
         assert!(!is_accepted(&second));
-        assert_refused(&server, &format!("user remove {name}"), "does not exist");
+        assert_refused(&server, &format!("user delete {name}"), "does not exist");
     }
 }
 
@@ -164,11 +179,11 @@ fn policies_of_a_standalone_user_go_with_it_and_not_before() {
         .root()
         .put_policy("User", "bob", &deny("s3:ListAllMyBuckets", "*"));
     bob.send(Request::new("PUT", "/photos")).ok();
-    assert_refused(&server, "user remove bob", "bucket");
+    assert_refused(&server, "user delete bob", "bucket");
     assert_eq!(list(&bob), 403);
 
     bob.send(Request::new("DELETE", "/photos")).ok();
-    admin(&server, "user remove bob");
+    admin(&server, "user delete bob");
     assert_eq!(list(&server.add_standalone_user("bob")), 200);
 }
 
@@ -220,5 +235,5 @@ fn iam_user_gets_new_keys_after_the_loss_of_the_master_key() {
 
     let server = Server::start(&options.env("CAIRN_CLUSTER_REPLACE_LOST_MASTER_KEY", "true"));
     assert!(!is_accepted(&user));
-    assert!(is_accepted(&new_key(&server, "user key-add alice")));
+    assert!(is_accepted(&new_key(&server, "access-key create alice")));
 }

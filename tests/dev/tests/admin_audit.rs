@@ -25,7 +25,7 @@ fn each_admin_call_is_recorded_with_its_caller_and_parameters_but_no_secret() {
     fs::write(path("accounts.toml"), entry).unwrap();
 
     admin_json(&server, &["provision", &path("accounts.toml")]);
-    assert_refused(&server, &["user", "remove", "nobody"], "nobody");
+    assert_refused(&server, &["user", "delete", "nobody"], "nobody");
     assert_refused(&server, &["key", "save-master"], "by itself");
     fetch(server.options().console, "/admin/v1/users?hush", TIMEOUT).unwrap();
     admin_json(&server, &["reset"]);

@@ -92,7 +92,7 @@ fn lost_disks_are_counted_by_version_until_they_are_repaired() {
 }
 
 fn check_what_if(server: &Server) {
-    let disks = run(server, "disks", 0);
+    let disks = run(server, "disk list", 0);
     let lose = |count: usize| {
         let ids = (0..count).map(|at| disks[at]["disk"].as_str().unwrap());
         format!("what-if lose {}", ids.collect::<Vec<_>>().join(" "))
@@ -301,11 +301,11 @@ fn drain_is_activity_and_no_problem() {
         .admin(&["status"])
         .status
         .success()));
-    let disk = run(&server, "disks", 0)[0]["disk"]
+    let disk = run(&server, "disk list", 0)[0]["disk"]
         .as_str()
         .unwrap()
         .to_owned();
-    run(&server, &format!("drain {disk}"), 0);
+    run(&server, &format!("disk drain {disk}"), 0);
     let mut has_seen_moves = false;
     let is_drained = wait::until(TIMEOUT, || {
         assert_eq!(numbers(&run(&server, "census", 0)), [20, 0, 0]);

@@ -59,7 +59,7 @@ fn small_objects_of_all_groups_are_rebuilt_together_and_give_a_rate() {
 
     let what_if = format!(
         "what-if lose {}",
-        run(&server, "disks", 0)[0]["disk"].as_str().unwrap()
+        run(&server, "disk list", 0)[0]["disk"].as_str().unwrap()
     );
     let has_estimate = || {
         let report = run(&server, &what_if, 0);

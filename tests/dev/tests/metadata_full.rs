@@ -257,10 +257,10 @@ fn settings_cannot_use_up_the_reserve_and_revocations_are_never_refused() {
     root.put_bucket_policy("bucket", &document(&grants[..3]));
     admin(
         &server,
-        &format!("user key-remove {}", users[0].signer.access_key),
+        &format!("access-key delete {}", users[0].signer.access_key),
     );
     admin(&server, "user set bob --suspended true");
-    admin(&server, "user remove eve");
+    admin(&server, "user delete eve");
     assert_eq!(access(), [403; 4]);
 }
 

@@ -32,7 +32,7 @@ fn groups_follow_a_shrinking_server_and_objects_stay_readable() {
     assert_eq!(list("placement-groups").len(), 24);
 
     let disks = list("disks");
-    for command in [&["drain"][..], &["remove-disk", "--wait"]] {
+    for command in [&["disk", "drain"][..], &["disk", "remove", "--wait"]] {
         for disk in &disks[2..] {
             let ran = server.admin(&[command, &[disk["disk"].as_str().unwrap()]].concat());
             assert!(ran.status.success(), "{}", ran.stderr);
@@ -40,7 +40,11 @@ fn groups_follow_a_shrinking_server_and_objects_stay_readable() {
     }
 
     let has_shrunk = wait::until(TIMEOUT, || list("placement-groups").len() == 12);
-    assert!(has_shrunk, "{}", server.admin(&["placement-groups"]).stdout);
+    assert!(
+        has_shrunk,
+        "{}",
+        server.admin(&["placement-group", "list"]).stdout
+    );
     for key in &keys {
         let get = runtime.block_on(client.get(BUCKET, key)).unwrap();
         assert!(get.body == body(key), "{key}: {}", get.status);

@@ -87,7 +87,7 @@ fn mixed_sizes_are_scrubbed_and_drained() {
 
     run(
         &server,
-        &format!("drain {} --wait", options.disks[6].display()),
+        &format!("disk drain {} --wait", options.disks[6].display()),
         0,
     );
     wait_for_space(&server, &objects, 2);

@@ -228,7 +228,7 @@ fn commands_succeed_when_nobody_reads_their_output() {
         "nodes",
         "disks",
         "groups --json",
-        "user add zoe",
+        "user create --standalone zoe",
         "user list",
         "--help",
     ] {

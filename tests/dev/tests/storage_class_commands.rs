@@ -63,7 +63,7 @@ fn status_convert_drain_and_what_if_keep_classes_of_disks_apart() {
     assert_prints(&server, &words("convert --all --wait"), &converted);
     assert_readable(&server, "a");
 
-    let disks = admin_json(&server, &["disks"]);
+    let disks = admin_json(&server, &["disk", "list"]);
     let ids = |class: &str| -> Vec<&str> {
         let all = disks.as_array().unwrap().iter();
         let of_class = all.filter(|disk| disk["class"] == class);
@@ -71,7 +71,7 @@ fn status_convert_drain_and_what_if_keep_classes_of_disks_apart() {
             .map(|disk| disk["disk"].as_str().unwrap())
             .collect()
     };
-    assert_refused(&server, &["drain", ids("hdd")[0]], "cannot drain");
+    assert_refused(&server, &["disk", "drain", ids("hdd")[0]], "cannot drain");
     for (lost, lines) in [
         (
             ids("hdd"),

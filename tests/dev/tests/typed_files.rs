@@ -161,7 +161,8 @@ fn secret_key_file_is_read_however_it_was_saved() {
         let path = write(&options, "secret.txt", &bytes);
         let added = server.admin(&[
             "user",
-            "add",
+            "create",
+            "--standalone",
             "--access-key",
             key,
             "--secret-key-file",

@@ -251,7 +251,15 @@ fn operator_creates_users_and_revokes_their_keys() {
     let (_scratch, options) = options_with_users("users-admin");
     let server = Server::start(&options);
     let runtime = runtime();
-    let json = server.admin(&["user", "add", "carol", "--email", "c@example.com", "--json"]);
+    let json = server.admin(&[
+        "user",
+        "create",
+        "--standalone",
+        "carol",
+        "--email",
+        "c@example.com",
+        "--json",
+    ]);
     let text = |name: &str| text_of(&json.stdout, name).unwrap_or_else(|| panic!("{json:?}"));
     let access_key = text("access_key");
     let secret_key = text("secret_key");
@@ -267,7 +275,7 @@ fn operator_creates_users_and_revokes_their_keys() {
 
     assert_conflicts_with_carol_are_refused(&server);
 
-    let more = server.admin(&["user", "key-add", "carol", "--json"]);
+    let more = server.admin(&["access-key", "create", "carol", "--json"]);
     let second = [
         text_of(&more.stdout, "access_key").unwrap(),
         text_of(&more.stdout, "secret_key").unwrap(),
@@ -276,7 +284,7 @@ fn operator_creates_users_and_revokes_their_keys() {
     assert_eq!(second.buckets(), ["of-carol"]);
     assert!(
         server
-            .admin(&["user", "key-remove", &access_key])
+            .admin(&["access-key", "delete", &access_key])
             .status
             .success()
     );
@@ -292,24 +300,34 @@ fn operator_creates_users_and_revokes_their_keys() {
         second.send(Request::new("DELETE", "/of-carol")),
         (204, String::new())
     );
-    assert!(server.admin(&["user", "remove", "carol"]).status.success());
+    assert!(server.admin(&["user", "delete", "carol"]).status.success());
     assert_rejected_within_lease(&second);
     assert_eq!(server.error_lines(), Vec::<String>::new());
 }
 
 fn assert_conflicts_with_carol_are_refused(server: &Server) {
     for (arguments, message) in [
-        (&["user", "add", "carol"][..], "already"),
+        (&["user", "create", "--standalone", "carol"][..], "already"),
         (
-            &["user", "add", "dave", "--email", "C@example.com"],
+            &[
+                "user",
+                "create",
+                "--standalone",
+                "dave",
+                "--email",
+                "C@example.com",
+            ],
             "e-mail",
         ),
         (
-            &["user", "key-add", "carol", "--access-key", ALICE[0]],
+            &["access-key", "create", "carol", "--access-key", ALICE[0]],
             "already in use",
         ),
-        (&["user", "key-add", "nobody"], "user nobody does not exist"),
-        (&["user", "remove", "carol"], "owns buckets"),
+        (
+            &["access-key", "create", "nobody"],
+            "user nobody does not exist",
+        ),
+        (&["user", "delete", "carol"], "owns buckets"),
         (&["user", "show", "nobody"], "user nobody does not exist"),
     ] {
         let refused = server.admin(arguments);

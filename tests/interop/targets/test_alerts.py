@@ -128,7 +128,7 @@ class Alerts(unittest.TestCase):
             away = disk.rename(cairn.home / "away")
             mail = self.wait_for_mail(cairn, "Problem")
             self.assertIn(str(disk), mail["Subject"])
-            self.assertRegex(mail.get_content(), rf"(?s)UTC.*Consequence: .*What to do: .*replace-disk {disk}")
+            self.assertRegex(mail.get_content(), rf"(?s)UTC.*Consequence: .*What to do: .*disk replace {disk}")
             firing = wait_until(lambda: self.alertmanager.firing("pulled"), "Alertmanager has the alert")
             self.assertTrue(any(str(disk) in one["annotations"]["summary"] for one in firing), firing)
             disks = json.loads(admin(cairn, "status", "--json").stdout)["disks"]

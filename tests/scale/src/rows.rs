@@ -329,7 +329,7 @@ fn catch_up(args: &RunArgs, store: &mut Store) -> Result<Cost> {
 
 fn remove_newcomer(store: &mut Store) -> Result<()> {
     store.until("the removal of the second metadata node", || {
-        if let Err(error) = store.admin(&["remove-node", NEWCOMER]) {
+        if let Err(error) = store.admin(&["node", "remove", NEWCOMER]) {
             eprintln!("{error:#}");
         }
         let status = store.admin(&["status"]).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! `add-groups`: raises the number of data groups. The metadata nodes do the work, also if this process stops.
+//! `metadata-group add`: raises the number of data groups. The metadata nodes do the work, also if this process stops.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `add-disk` and `replace-disk`: bring a directory of a running storage node into service.
+//! `disk add` and `disk replace`: bring a directory of a running storage node into service.
 
 use std::path::Path;
 use std::time::Duration;
@@ -140,7 +140,7 @@ async fn check(
 async fn mount_warning(manager: &ClusterManager, path: &str) -> Option<String> {
     let sharing = shared_disk(manager, path).await?;
     Some(format!(
-        ". Warning: {sharing}; if that is a mistake, run `cairn admin remove-disk {path}`"
+        ". Warning: {sharing}; if that is a mistake, run `cairn admin disk remove {path}`"
     ))
 }
 
@@ -301,11 +301,11 @@ async fn find_old_disk(
     match missing.as_slice() {
         [disk] => Ok(*disk),
         [] => Err(ChangeError::NoSuch(format!(
-            "no disk of {} is missing: use `cairn admin add-disk`",
+            "no disk of {} is missing: use `cairn admin disk add`",
             node.name
         ))),
         _ => Err(ChangeError::NoSuch(format!(
-            "several disks of {} are missing: use the id of one from `cairn admin disks`, with --path",
+            "several disks of {} are missing: use the id of one from `cairn admin disk list`, with --path",
             node.name
         ))),
     }

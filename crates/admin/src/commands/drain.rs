@@ -1,4 +1,4 @@
-//! `cairn admin drain`: marks disks as draining. The coordinator then moves their members to other disks.
+//! `cairn admin disk drain`: marks disks as draining. The coordinator then moves their members to other disks.
 
 mod narrowing;
 
@@ -43,7 +43,7 @@ pub enum DrainAction {
     Status,
 }
 
-/// State of a drain, in the format of `cairn admin drain --json`.
+/// State of a drain, in the format of `cairn admin disk drain --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DrainStatus {
     /// Ids of the disks.
@@ -216,7 +216,7 @@ fn status(outlook: &Outlook, disks: &[DiskId]) -> DrainStatus {
     let count = counted(disks.len() as u64, "disk");
     let done = match placement_groups {
         0 => format!(
-            "{count} drained: no data depends on them; `remove-disk` or `remove-node` can follow"
+            "{count} drained: no data depends on them; `disk remove` or `node remove` can follow"
         ),
         _ => format!(
             "draining {count}: {} with about {} left to move",

@@ -1,4 +1,4 @@
-//! `move-group`: chooses the metadata nodes that vote in a data group, and so commit its writes and serve it.
+//! `metadata-group move`: chooses the metadata nodes that vote in a data group, and so commit its writes and serve it.
 //!
 //! The other nodes keep a copy as learners, because a backup and a restore read all groups from one node.
 
@@ -108,7 +108,7 @@ fn check(
     }
     if group == GroupId::ROOT {
         return refuse(
-            "all metadata nodes vote in group 0: change them with `cairn admin add-node` and `remove-node`".to_owned(),
+            "all metadata nodes vote in group 0: change them with `cairn admin node add` and `node remove`".to_owned(),
         );
     }
     let all = ChosenVoters::default().of(group, rows);
@@ -121,7 +121,7 @@ fn check(
         let name = metadata.name(node);
         if !all.contains(&node) {
             return refuse(format!(
-                "{name} is not a voter of the cluster: run `cairn admin add-node {name}` first"
+                "{name} is not a voter of the cluster: run `cairn admin node add {name}` first"
             ));
         }
         if !metadata.is_up(node) {

@@ -1,4 +1,4 @@
-//! `cairn admin placement-groups`: the disks of each placement group.
+//! `cairn admin placement-group list`: the disks of each placement group.
 
 use std::collections::HashMap;
 
@@ -30,7 +30,7 @@ pub struct PlacementPage {
     pub next: Option<u32>,
 }
 
-/// Placement group, in the format of `cairn admin placement-groups --json`.
+/// Placement group, in the format of `cairn admin placement-group list --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
     /// Id of the placement group.

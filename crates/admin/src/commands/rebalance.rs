@@ -1,4 +1,4 @@
-//! `cairn admin rebalance` and `set-weight`. The coordinator plans and performs the moves.
+//! `cairn admin rebalance` and `disk weight`. The coordinator plans and performs the moves.
 
 use std::sync::Arc;
 
@@ -106,7 +106,7 @@ pub(crate) async fn set_weight(
     let weight_percent = request.weight_percent;
     if !(1..=DiskCondition::MAX_WEIGHT_PERCENT).contains(&weight_percent) {
         return Err(ChangeError::Refused(format!(
-            "the weight must be 1 to {} percent; to empty a disk, use `cairn admin drain`",
+            "the weight must be 1 to {} percent; to empty a disk, use `cairn admin disk drain`",
             DiskCondition::MAX_WEIGHT_PERCENT
         )));
     }

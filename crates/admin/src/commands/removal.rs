@@ -1,4 +1,4 @@
-//! `cairn admin remove-disk`, and the storage side of `remove-node`.
+//! `cairn admin disk remove`, and the storage side of `node remove`.
 //!
 //! A disk is marked as draining before its removal. The root group keeps that mark, so a removed disk that
 //! registers again takes no data until an operator cancels the drain.

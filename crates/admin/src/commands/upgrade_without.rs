@@ -1,4 +1,4 @@
-//! `cairn admin upgrade-without`: lets the next metadata format become active although a storage node is
+//! `cairn admin node upgrade-without`: lets the next metadata format become active although a storage node is
 //! down.
 
 use cairn_admin_api::ChangeError;
@@ -18,7 +18,7 @@ pub(crate) async fn run(admin: &Admin, name: &str) -> Result<ChangeResult, Chang
     let named = layout.topology().nodes.iter().filter(is_named);
     // Earlier nodes with the same name have been replaced, and hold nothing back.
     let node = named.max_by_key(|node| node.incarnation).ok_or_else(|| {
-        let reason = format!("no storage node is named {name}: see `cairn admin nodes`");
+        let reason = format!("no storage node is named {name}: see `cairn admin node list`");
         ChangeError::NoSuch(reason)
     })?;
     let name = &node.name;

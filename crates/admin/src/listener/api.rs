@@ -25,10 +25,10 @@ use crate::commands::feeds::{self, cursor, limits};
 use crate::commands::keys::{self, reseal};
 use crate::commands::{
     Admin, access, accounts, activity, add_groups, alerting, backup, bucket_deletion,
-    bucket_overview, clock, config, convert, disks, drain, events, expiry, explain, history, iam, import,
-    links, log_level, move_group, orphan_collector, partial_restore, placement, public_access,
-    quotas, rebalance, removal, repair, replication, requests, restore, rewind, scrub,
-    storage_classes, top, upgrade_without, usage, website,
+    bucket_overview, clock, config, convert, disks, drain, events, expiry, explain, history, iam,
+    import, links, log_level, move_group, orphan_collector, partial_restore, placement,
+    public_access, quotas, rebalance, removal, repair, replication, requests, restore, rewind,
+    scrub, storage_classes, top, upgrade_without, usage, website,
 };
 use crate::manage::ChangeResult;
 

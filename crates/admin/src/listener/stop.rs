@@ -21,7 +21,7 @@ pub const PREPARE_STOP: &str = "/admin/v1/prepare-stop";
 /// Path that ends the preparation, and returns the `StopStatus`.
 pub const CANCEL_STOP: &str = "/admin/v1/cancel-stop";
 
-/// Progress of a process towards its stop, in the format of `cairn admin prepare-stop --json`.
+/// Progress of a process towards its stop, in the format of `cairn admin node prepare-stop --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StopStatus {
     /// Current step.

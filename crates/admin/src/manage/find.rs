@@ -172,7 +172,7 @@ impl ClusterManager {
         let Ok(Ok(disks)) = timeout(NODE_TIMEOUT, self.shards.describe(node)).await else {
             return disk_recorded_at(layout, node, path).ok_or_else(|| {
                 ChangeError::NoSuch(format!(
-                    "{name} is unreachable, so its paths are unknown: use the id of the disk from `cairn admin disks`"
+                    "{name} is unreachable, so its paths are unknown: use the id of the disk from `cairn admin disk list`"
                 ))
             });
         };
@@ -235,7 +235,7 @@ fn disk_by_prefix(topology: &Topology, text: &str) -> Result<DiskId, ChangeError
     match matching.as_slice() {
         [disk] => Ok(*disk),
         [] => Err(ChangeError::NoSuch(format!(
-            "unknown disk {text}: use an id from `cairn admin disks`, at least its first {PREFIX_LEN_MIN} digits, or NODE:PATH"
+            "unknown disk {text}: use an id from `cairn admin disk list`, at least its first {PREFIX_LEN_MIN} digits, or NODE:PATH"
         ))),
         several => Err(ChangeError::NoSuch(format!(
             "{text} matches {} disks: use more digits of the id",

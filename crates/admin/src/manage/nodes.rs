@@ -57,7 +57,7 @@ impl ClusterManager {
         let name = &node.name;
         let (layout, chosen) = futures::join!(self.layout(), chosen_voters(&self.meta));
         let (layout, chosen) = layout.ok().zip(chosen).ok_or_else(|| ChangeError::Incomplete(format!(
-            "{name} is becoming a voter, but the root group does not respond now: check with `cairn admin groups`"
+            "{name} is becoming a voter, but the root group does not respond now: check with `cairn admin metadata-group list`"
         )))?;
         let rows = &layout.topology().meta_nodes;
         let is_to_vote = |group: GroupId| chosen.of(group, rows).contains(&node.id);

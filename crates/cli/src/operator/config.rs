@@ -81,7 +81,10 @@ pub(super) fn run(
     json: bool,
     command: Option<&ConfigCommand>,
 ) -> Result<()> {
-    match command.unwrap_or(&ConfigCommand::Show { name: None, all: false }) {
+    match command.unwrap_or(&ConfigCommand::Show {
+        name: None,
+        all: false,
+    }) {
         ConfigCommand::Show { name, all } => show(&cli()?, name.as_deref(), *all),
         ConfigCommand::Set {
             settings,

@@ -38,7 +38,7 @@ pub(crate) enum DiskCommand {
     Weight(rebalance::WeightArguments),
 }
 
-/// Arguments of `cairn admin add-disk`.
+/// Arguments of `cairn admin disk add`.
 #[derive(Debug, Args)]
 #[command(allow_missing_positional = true)]
 pub(crate) struct AddDiskArguments {
@@ -51,10 +51,10 @@ pub(crate) struct AddDiskArguments {
     dry_run: bool,
 }
 
-/// Arguments of `cairn admin replace-disk`.
+/// Arguments of `cairn admin disk replace`.
 #[derive(Debug, Args)]
 pub(crate) struct ReplaceDiskArguments {
-    /// The old disk: its id from `cairn admin disks`, the beginning of the id, or NODE:PATH. On a single
+    /// The old disk: its id from `cairn admin disk list`, the beginning of the id, or NODE:PATH. On a single
     /// server, its directory is enough.
     disk: String,
     /// Empty directory of the new disk [default: the directory of the old disk].
@@ -122,7 +122,11 @@ fn confirm(check: Result<DiskCheck>) -> Result<()> {
     let Some(warning) = check.ok().and_then(|check| check.warning) else {
         return Ok(());
     };
-    if is_interactive() { confirm_warning(&warning) } else { Ok(()) }
+    if is_interactive() {
+        confirm_warning(&warning)
+    } else {
+        Ok(())
+    }
 }
 
 fn is_interactive() -> bool {

@@ -30,7 +30,7 @@ pub(crate) struct DrainArguments {
     wait: WaitArguments,
 }
 
-/// Arguments of `cairn admin remove-disk`.
+/// Arguments of `cairn admin disk remove`.
 #[derive(Debug, Args)]
 pub(crate) struct RemoveDiskArguments {
     /// Disks by id, by the beginning of an id, or as NODE:PATH.
@@ -43,7 +43,7 @@ pub(crate) struct RemoveDiskArguments {
     wait: WaitArguments,
 }
 
-/// Arguments of `cairn admin remove-node`.
+/// Arguments of `cairn admin node remove`.
 #[derive(Debug, Args)]
 pub(crate) struct RemoveNodeArguments {
     /// Name or id of the node.

@@ -234,7 +234,7 @@ impl Card {
         let region = self.region.as_deref().unwrap_or_default();
         let Some((id, secret)) = self.access_key.as_ref().zip(self.secret_key.as_ref()) else {
             return format!(
-                "The keys stay the same. For another pair, run `cairn admin user key-add {}`.",
+                "The keys stay the same. For another pair, run `cairn admin access-key create {}`.",
                 self.user
             );
         };

@@ -189,7 +189,7 @@ impl Text for Report {
         }
         for key in &self.keys_only_on_cairn {
             line(format!(
-                "access key {key}: only on Cairn; if it was revoked, run `cairn admin user key-remove {key}`"
+                "access key {key}: only on Cairn; if it was revoked, run `cairn admin access-key delete {key}`"
             ))?;
         }
         let [created, replaced, unchanged] =

@@ -67,7 +67,13 @@ pub(super) fn run(
         NodeCommand::Remove(node) => return drain::remove_node(cli, node),
         NodeCommand::PrepareStop(stop) => {
             let api = one_process(target)?;
-            return stop::run(&Cli { api, json: cli.json }, stop);
+            return stop::run(
+                &Cli {
+                    api,
+                    json: cli.json,
+                },
+                stop,
+            );
         }
         NodeCommand::UpgradeWithout { name } => {
             let node = name.clone();

@@ -1,4 +1,4 @@
-//! `cairn admin rebalance` and `set-weight`.
+//! `cairn admin rebalance` and `disk weight`.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -41,7 +41,7 @@ enum RebalanceAction {
     Resume,
 }
 
-/// Arguments of `cairn admin set-weight`.
+/// Arguments of `cairn admin disk weight`.
 #[derive(Debug, Args)]
 pub(crate) struct WeightArguments {
     /// Storage node by name or id; or disk by id, by the beginning of an id, or as NODE:PATH.

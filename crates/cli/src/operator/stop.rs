@@ -1,4 +1,4 @@
-//! `cairn admin prepare-stop`.
+//! `cairn admin node prepare-stop`.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// command makes its caller send SIGTERM.
 const ATTEMPTS: u32 = 5;
 
-/// Arguments of `cairn admin prepare-stop`.
+/// Arguments of `cairn admin node prepare-stop`.
 #[derive(Debug, Args)]
 pub(crate) struct StopArguments {
     /// Longest wait for other nodes, such as 90s or 5m. A node that has been down for longer is not waited for.

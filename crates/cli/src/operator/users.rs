@@ -168,12 +168,12 @@ fn create_standalone(cli: &Cli, user: &CreateArguments) -> Result<()> {
 /// Refuses a nameless user at a terminal, where a person has forgotten the name. Elsewhere it only warns, because
 /// scripts may rely on a random id.
 fn question_missing_name() -> Result<()> {
-    let advice = "name the user, as in `cairn admin user add alice`; to give a person a bucket, see `cairn admin grant --help`";
+    let advice = "name the user, as in `cairn admin user create --standalone alice`; to give a person a bucket, see `cairn admin grant --help`";
     if io::stdout().is_terminal() {
         bail!(advice);
     }
     report_line(&format!(
-        "cairn: warning: this user gets a random name; if that was not meant, remove it with `cairn admin user remove`, and {advice}"
+        "cairn: warning: this user gets a random name; if that was not meant, remove it with `cairn admin user delete`, and {advice}"
     ));
     Ok(())
 }

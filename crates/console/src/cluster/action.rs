@@ -46,15 +46,15 @@ actions! {
     PauseRebalancing => pause_rebalancing, pause_rebalancing_effect, "rebalance pause";
     ResumeRebalancing => resume_rebalancing, resume_rebalancing_effect, "rebalance resume";
     Scrub => scrub, scrub_effect, "scrub start";
-    Drain => drain, drain_effect, "drain";
-    CancelDrain => cancel_drain, cancel_drain_effect, "drain --cancel";
-    SetWeight => set_weight, set_weight_effect, "set-weight";
-    AddDisk => add_disk, add_disk_effect, "add-disk";
-    ReplaceDisk => replace_disk, replace_disk_effect, "replace-disk";
-    RemoveDisk => remove_disk, remove_disk_effect, "remove-disk";
-    AddVoter => add_voter, add_voter_effect, "add-node";
-    RemoveNode => remove_node, remove_node_effect, "remove-node";
-    MoveLeader => move_leader, move_leader_effect, "transfer-leader";
+    Drain => drain, drain_effect, "disk drain";
+    CancelDrain => cancel_drain, cancel_drain_effect, "disk drain --cancel";
+    SetWeight => set_weight, set_weight_effect, "disk weight";
+    AddDisk => add_disk, add_disk_effect, "disk add";
+    ReplaceDisk => replace_disk, replace_disk_effect, "disk replace";
+    RemoveDisk => remove_disk, remove_disk_effect, "disk remove";
+    AddVoter => add_voter, add_voter_effect, "node add";
+    RemoveNode => remove_node, remove_node_effect, "node remove";
+    MoveLeader => move_leader, move_leader_effect, "metadata-group transfer-leader";
 }
 
 /// Action with its arguments.

@@ -156,7 +156,7 @@ async fn create_standalone<'a>(
     user: Entity<'a>,
 ) -> Result<Secret<'a>, PageError> {
     let result = users::change(context, ADD_USER, json!({"id": user.name})).await?;
-    let command = users::with_name(Command::admin("user add"), user.name);
+    let command = users::with_name(Command::admin("user create --standalone"), user.name);
     Ok(Secret::of_result(user.name, result, command))
 }
 

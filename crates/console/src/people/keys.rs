@@ -265,7 +265,7 @@ pub(super) async fn create(context: &Context) -> Result<Response, PageError> {
     let policy = terms.policy.as_deref();
     let secret = if context.is_operator() {
         let result = users::change(context, ADD_KEY, json!({"id": name, "terms": terms})).await?;
-        let mut command = Command::admin("user key-add");
+        let mut command = Command::admin("access-key create");
         for (option, value) in [
             ("--name", label),
             ("--expires", end.as_deref()),
@@ -327,7 +327,7 @@ pub(super) async fn delete(context: &Context) -> Result<Response, PageError> {
         return Ok(context.done(
             &page,
             notice,
-            users::with_name(Command::admin("user key-remove"), id),
+            users::with_name(Command::admin("access-key delete"), id),
         ));
     }
     call("iam:DeleteAccessKey", name)

@@ -80,7 +80,7 @@ pub(super) async fn edit(context: &Context) -> Result<Response, PageError> {
 /// Deletes a user with its keys, policies and memberships.
 pub(super) async fn delete(context: &Context, name: &str) -> Result<Command, PageError> {
     change(context, REMOVE_USER, json!({"id": name})).await?;
-    Ok(with_name(Command::admin("user remove"), name))
+    Ok(with_name(Command::admin("user delete"), name))
 }
 
 pub(super) async fn change(

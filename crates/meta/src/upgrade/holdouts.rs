@@ -50,7 +50,7 @@ pub(super) fn storage_nodes(
             None if skipped.contains(&node.id) || node.is_replaced(registered) => None,
             None => Some(format!(
                 "storage node {name} runs an older release or is down (if it is gone for good, run `cairn admin \
-                 upgrade-without {name}`)"
+                 node upgrade-without {name}`)"
             )),
         }
     };
@@ -133,7 +133,7 @@ mod tests {
         let skipped = BTreeSet::from([NodeId::new(2), NodeId::new(5)]);
         let reasons = storage_nodes(&registered, &processes, &skipped, 5);
         assert_eq!(reasons.len(), 2, "{reasons:?}");
-        assert!(reasons[0].contains("`cairn admin upgrade-without silent`"));
+        assert!(reasons[0].contains("`cairn admin node upgrade-without silent`"));
         assert_eq!(reasons[1], "storage node back runs an older release");
     }
 }

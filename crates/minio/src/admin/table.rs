@@ -121,7 +121,7 @@ const REPLACEMENTS: [(&str, &str); 14] = [
     ("export", "`cairn admin backup`"),
     ("heal", "`cairn admin repair`"),
     ("rebalance", "`cairn admin rebalance`"),
-    ("pools", "`cairn admin drain`"),
+    ("pools", "`cairn admin disk drain`"),
     ("tier", "`cairn admin storage-class`"),
     ("replication", "`cairn admin replication`"),
     ("remote-target", "`cairn admin replication`"),

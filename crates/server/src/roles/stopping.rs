@@ -1,4 +1,4 @@
-//! Preparation of a process for its stop, which `cairn admin prepare-stop` requests.
+//! Preparation of a process for its stop, which `cairn admin node prepare-stop` requests.
 //!
 //! A metadata or storage node first waits for its turn (`turns`), and works normally meanwhile. Then every
 //! role reports `stopping`, and hands over or finishes its work (`work`).

@@ -65,7 +65,7 @@ impl Doubt {
 pub(super) fn partial_copy(missing: &str) -> String {
     format!(
         "these directories are an incomplete copy of a store, without {missing}: correct a mistyped path, or copy \
-         all its directories, also those from `cairn admin add-disk`, and name all the copies"
+         all its directories, also those from `cairn admin disk add`, and name all the copies"
     )
 }
 

@@ -192,7 +192,7 @@ fn compare(named: &[PathBuf], known: &[Directory], is_new: bool) -> Result<(Chan
         if let Some(directory) = used.next().or(known.first()).filter(|_| !is_new) {
             bail!(
                 "the service has a store in {}, which may be in use. To add the new directories to it, name that one \
-                 too. `cairn admin remove-disk` can then move the data off it",
+                 too. `cairn admin disk remove` can then move the data off it",
                 directory.path.display()
             );
         }
@@ -203,7 +203,7 @@ fn compare(named: &[PathBuf], known: &[Directory], is_new: bool) -> Result<(Chan
     {
         let missing = missing.path.display();
         bail!(
-            "{missing} is missing: mount its disk, or run `cairn admin replace-disk {missing} --path {}`",
+            "{missing} is missing: mount its disk, or run `cairn admin disk replace {missing} --path {}`",
             path.display()
         );
     }
@@ -216,10 +216,10 @@ fn notes(named: &[PathBuf], known: &[Directory], change: Change) -> Vec<String> 
         match (change, named.contains(&directory.path)) {
             (Change::NewStore, _) => Some(format!("The empty store in {path} is no longer used.")),
             (_, true) if directory.is_removed => Some(format!(
-                "{path} was removed from the store, and stays out. `cairn admin add-disk` adds a disk there."
+                "{path} was removed from the store, and stays out. `cairn admin disk add` adds a disk there."
             )),
             (_, false) if directory.is_expected() && !directory.is_for_metadata => Some(format!(
-                "{path} stays in the store. `cairn admin remove-disk` removes it."
+                "{path} stays in the store. `cairn admin disk remove` removes it."
             )),
             _ => None,
         }
@@ -264,7 +264,7 @@ mod tests {
             ("a", "ab", false, "SameStore []"),
             ("ab", "aB", false, "SameStore []"),
             ("arc", "ar", false, r#"SameStore ["c"]"#),
-            ("ac", "aB", false, "replace-disk b --path c"),
+            ("ac", "aB", false, "disk replace b --path c"),
         ] {
             let result = compared(named, known, is_new);
             assert!(result.contains(expected), "{named} {known}: {result}");

@@ -120,7 +120,7 @@ pub(super) fn check_machine() -> Result<()> {
     );
     ensure!(
         !Path::new(CLUSTER_DIRECTORY).exists(),
-        "this machine belongs to the cluster in {CLUSTER_DIRECTORY}: add disks with `cairn admin add-disk`"
+        "this machine belongs to the cluster in {CLUSTER_DIRECTORY}: add disks with `cairn admin disk add`"
     );
     Ok(())
 }

@@ -94,7 +94,7 @@ take_over_server() {
         fail "the single server is stopped; in the cluster's directory, run 'echo $(store_setting s3.region) >region', and try again"
     echo "cairn-cluster: of /etc/cairn/cairn.toml, only disks, region and certificate are kept. If it names a backup" \
         "or alerts, set them again with 'cairn admin config set'. The other machines serve plain HTTP until" \
-        "$settings/gateway.toml names a certificate. Add further disks with 'cairn admin add-disk'." >&2
+        "$settings/gateway.toml names a certificate. Add further disks with 'cairn admin disk add'." >&2
 }
 
 store_setting() {

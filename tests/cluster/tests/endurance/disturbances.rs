@@ -142,7 +142,7 @@ fn directory_that_vanishes_under_a_running_node_is_reported_with_the_remedy() {
         // The node may create a file while the directory is being removed.
         assert!((0..10).any(|_| fs::remove_dir_all(&disk).is_ok()));
         cluster.wait_for_status("the disk is lost", |status| {
-            status.reports("cairn admin replace-disk") && status.reports("restart storage-1")
+            status.reports("cairn admin disk replace") && status.reports("restart storage-1")
         });
         traffic.wait_for_operations(20);
     });

@@ -152,7 +152,7 @@ class Defaults(ReleaseTest):
             secrets = {"cairn-master-key": "master.key", "cairn-root": "secret-key", "cairn-ca": "ca.crt"}
             return {self.release.secret(name)[entry] for name, entry in secrets.items()}
 
-        user = json.loads(run(*self.release.admin_command("user", "add", "sealed", "--json")))
+        user = json.loads(run(*self.release.admin_command("user", "create", "--standalone", "sealed", "--json")))
         s3, old_root = self.release.s3(user["access_key"], user["secret_key"]), self.release.s3()
         store(s3, "rotation")
         before = keys()

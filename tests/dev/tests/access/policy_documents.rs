@@ -62,14 +62,19 @@ fn principal_matches_a_user_or_is_rejected() {
 #[test]
 fn policy_may_name_a_new_user_at_once_and_outlives_that_user() {
     let team = TeamServer::start(&[]);
-    assert!(team.server.admin(&["user", "add", "dora"]).status.success());
+    assert!(
+        team.server
+            .admin(&["user", "create", "--standalone", "dora"])
+            .status
+            .success()
+    );
     team.set_policy(&[
         &allow("CanonicalUser", "dora"),
         &allow("CanonicalUser", "ben"),
     ]);
     assert!(
         team.server
-            .admin(&["user", "remove", "dora"])
+            .admin(&["user", "delete", "dora"])
             .status
             .success()
     );

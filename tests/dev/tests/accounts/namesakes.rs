@@ -38,14 +38,14 @@ fn namesake_inherits_no_grant_and_the_policy_stays_editable() {
         root.put_bucket_policy("bucket", &document(&statements));
         assert_eq!(list(&first), 200, "{kind}");
         match kind {
-            "account" => _ = admin(&server, "account remove account"),
+            "account" => _ = admin(&server, "account delete account"),
             "role" => _ = root.iam("DeleteRole", &[("RoleName", kind)]).ok(),
             "renamed" => {
                 _ = root
                     .iam("UpdateUser", &[("UserName", kind), ("NewUserName", "new")])
                     .ok();
             }
-            _ => _ = admin(&server, &format!("user remove {kind}")),
+            _ => _ = admin(&server, &format!("user delete {kind}")),
         }
         let stored = root
             .send(Request::new("GET", "/bucket").query("policy", ""))
@@ -97,8 +97,11 @@ fn removal_cleans_bucket_acls_and_topics() {
     };
     assert_eq!(access(&bob), [200, 200]);
 
-    admin(&server, "user remove bob");
-    let namesake = server.add_with_key("bob", &["user", "add", "bob", "--inherit"]);
+    admin(&server, "user delete bob");
+    let namesake = server.add_with_key(
+        "bob",
+        &["user", "create", "--standalone", "bob", "--inherit"],
+    );
     assert_eq!(access(&namesake), [403, 403]);
 }
 
@@ -112,17 +115,21 @@ fn id_that_objects_or_keys_may_still_name_is_not_given_out_by_accident() {
         assert!(removed.contains("do not give the id"), "{removed}");
         assert_refused(&server, add, place);
     };
-    assert_retired("user add carol", "user remove carol", "key_owners");
+    assert_retired(
+        "user create --standalone carol",
+        "user delete carol",
+        "key_owners",
+    );
 
     let create = Request::new("PUT", "/bucket").header("x-amz-object-ownership", "ObjectWriter");
     server.root().send(create).ok();
-    assert_retired("user add bob", "user remove bob", "ACLs");
-    let add_account = format!("account add acme --id {ACME}");
-    assert_retired(&add_account, "account remove acme", "ACLs");
+    assert_retired("user create --standalone bob", "user delete bob", "ACLs");
+    let add_account = format!("account create acme --id {ACME}");
+    assert_retired(&add_account, "account delete acme", "ACLs");
     admin(&server, &format!("{add_account} --inherit"));
 
     server.root().send(Request::new("DELETE", "/bucket")).ok();
-    assert_refused(&server, "user add bob", "--inherit");
+    assert_refused(&server, "user create --standalone bob", "--inherit");
     for command in ["add bob --inherit", "remove bob", "add bob"] {
         admin(&server, &format!("user {command}"));
     }

@@ -25,7 +25,7 @@ fn basic_needs_a_valid_pair_of_keys() {
     assert_error(&anonymous, 401, &["Access Denied"]);
     assert!(!store.wire.server.log().contains(ANN[1]));
 
-    let removed = store.wire.server.admin(&["user", "key-remove", ANN[0]]);
+    let removed = store.wire.server.admin(&["access-key", "delete", ANN[0]]);
     assert!(removed.status.success());
     let is_refused = || send(ANN).status == 401;
     assert!(cairn_dev_tests::wait::until(

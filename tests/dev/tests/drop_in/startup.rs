@@ -103,8 +103,7 @@ fn caller_of_rustfs_can_connect_while_the_store_is_opened() {
 fn scripts_run_in_order_before_the_server_is_ready() {
     let first = "echo \"$AWS_ENDPOINT_URL $AWS_ACCESS_KEY_ID $AWS_SECRET_ACCESS_KEY $AWS_REGION\" > first\n\
         echo noise\nfor _ in $(seq 3000); do [ -e continue ] && break; sleep 0.01; done";
-    let second =
-        "#!/usr/bin/env bash\n[[ -e continue ]] && \"$CAIRN_BIN\" admin user add zoe > /dev/null";
+    let second = "#!/usr/bin/env bash\n[[ -e continue ]] && \"$CAIRN_BIN\" admin user create --standalone zoe > /dev/null";
     let (_scratch, options) = with_init_files(&[
         ("2.sh", second),
         ("1.sh", first),

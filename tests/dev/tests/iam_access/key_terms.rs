@@ -76,8 +76,8 @@ fn limited_key_cannot_create_its_successor() {
 fn key_in_use_stops_at_its_expiry() {
     let account = Account::start(&[]);
     account.permit(&[statement("Allow", "*", "*")]);
-    let lasting = run(&account.server, "user key-add ann --expires 1h", 0);
-    let ending = run(&account.server, "user key-add ann --expires 15s", 0);
+    let lasting = run(&account.server, "access-key create ann --expires 1h", 0);
+    let ending = run(&account.server, "access-key create ann --expires 15s", 0);
     let [lasting, ending] = [lasting, ending].map(|key| {
         let part = |name: &str| key[name].as_str().unwrap();
         account
@@ -87,7 +87,7 @@ fn key_in_use_stops_at_its_expiry() {
     let is_refused = || ending.send(Request::new("HEAD", "/bucket")).status == 403;
     assert!(wait::until(Duration::from_mins(1), is_refused));
     assert_eq!(access(&lasting), [200, 200]);
-    let listed = account.server.admin(&["user", "key-list", "ann"]).stdout;
+    let listed = account.server.admin(&["access-key", "list", "ann"]).stdout;
     assert_eq!(listed.matches("expired").count(), 1, "{listed}");
 }
 
@@ -103,7 +103,7 @@ fn invalid_terms_create_no_key() {
     ] {
         let ran = account
             .server
-            .admin(&["user", "key-add", "ann", option, value]);
+            .admin(&["access-key", "create", "ann", option, value]);
         assert!(
             !ran.status.success() && ran.stderr.contains(reason),
             "{}",
@@ -111,7 +111,7 @@ fn invalid_terms_create_no_key() {
         );
     }
     assert_eq!(
-        run(&account.server, "user key-list ann", 0)
+        run(&account.server, "access-key list ann", 0)
             .as_array()
             .unwrap()
             .len(),
@@ -152,7 +152,7 @@ fn provisioned_key_of_a_standalone_user_follows_its_file_across_a_restart() {
         .ok();
     let key = server.root().with_key("job", "secret-of-job");
     let session = key.with_credentials(&key.sts("GetSessionToken", &[]));
-    assert_eq!(run(&server, "user key-list bob", 0)[1]["name"], "reader");
+    assert_eq!(run(&server, "access-key list bob", 0)[1]["name"], "reader");
     let wrong = scratch.path().join("wrong.yaml");
     fs::write(&wrong, "keys: [{user: eve, access_key: job, absent: true}]").unwrap();
     let refusal = server.admin(&["provision", wrong.to_str().unwrap()]).stderr;

@@ -244,7 +244,7 @@ fn events_go_to_a_topic_only_while_their_author_could_store_the_rules_again() {
     assert!(
         fixture
             .server
-            .admin(&["user", "remove", "alice"])
+            .admin(&["user", "delete", "alice"])
             .status
             .success()
     );

@@ -193,7 +193,7 @@ fn copies_respect_the_policy_of_the_key_even_after_its_removal() {
     let terms = [("UserName", "author"), ("PolicyDocument", &limit)];
     let key = root.with_credentials(&root.iam("CreateAccessKey", &terms));
     key.send(rule_to("copy")).ok();
-    site.admin(&format!("user key-remove {}", key.signer.access_key));
+    site.admin(&format!("access-key delete {}", key.signer.access_key));
 
     site.put("denied", "");
     site.put("open", "");

@@ -67,7 +67,7 @@ fn pulled_disk_causes_one_message_across_a_restart_and_its_return_another() {
         "{message}"
     );
     assert!(
-        message.to_string().contains("cairn admin replace-disk"),
+        message.to_string().contains("cairn admin disk replace"),
         "{message}"
     );
     wait_for_health(&server, 503, "problem\n");

@@ -26,11 +26,11 @@ fn store_of_dev_grows_from_one_disk_to_four_and_then_outlives_the_first() {
         fs::create_dir(disk).unwrap();
         run(
             &server,
-            &format!("add-disk {} --dry-run", disk.display()),
+            &format!("disk add {} --dry-run", disk.display()),
             0,
         );
         assert_eq!(fs::read_dir(disk).unwrap().count(), 0);
-        run(&server, &format!("add-disk {}", disk.display()), 0);
+        run(&server, &format!("disk add {}", disk.display()), 0);
     }
     wait_until_safe(&server, 2);
     server.kill();
@@ -46,7 +46,7 @@ fn restore_of_the_metadata_finds_the_added_disk() {
     let server = start_with_objects(&options);
     let disks = scratch.disks(2);
     fs::create_dir(&disks[1]).unwrap();
-    run(&server, &format!("add-disk {}", disks[1].display()), 0);
+    run(&server, &format!("disk add {}", disks[1].display()), 0);
     wait_until_safe(&server, 1);
     assert!(server.admin(&["backup", "now", "--wait"]).status.success());
     assert!(server.terminate(TIMEOUT).success());
@@ -76,7 +76,7 @@ fn advice_for_a_missing_disk_replaces_it() {
             server.kill();
             server = Server::start(&options);
         }
-        let command = format!("replace-disk {}", disk.display());
+        let command = format!("disk replace {}", disk.display());
         wait_for_status(&server, |status| {
             status["problems"]
                 .to_string()
@@ -111,14 +111,14 @@ fn one_of_four_disks_is_given_up() {
     let (_scratch, options) = serve(4);
     let server = start_with_objects(&options);
     let disk = options.disks[0].display();
-    let drain = run(&server, &format!("drain {disk}"), 0);
+    let drain = run(&server, &format!("disk drain {disk}"), 0);
     assert!(
         drain["warnings"].to_string().contains("from 2+2 to 2+1"),
         "{drain}"
     );
     let is_drained = || {
         server
-            .admin(&["remove-disk", &disk.to_string()])
+            .admin(&["disk", "remove", &disk.to_string()])
             .status
             .success()
     };

@@ -181,7 +181,7 @@ fn any_folder_can_be_granted_and_a_grant_covers_only_buckets_of_its_owner() {
     replace(&carol, &carol);
     assert_eq!(list(), 200);
     carol.send(Request::new("DELETE", "/short")).ok();
-    run(&server, "user remove carol", 0);
+    run(&server, "user delete carol", 0);
     let namesake = server.add_standalone_user("carol");
     namesake.send(Request::new("PUT", "/short")).ok();
     assert_eq!(list(), 403);
@@ -257,7 +257,7 @@ fn iam_shows_edits_and_ends_grants_as_one_policy() {
     let key = run(&server, "grant adam bucket", 0)["access_key"].take();
     run(
         &server,
-        &format!("user key-remove {}", key.as_str().unwrap()),
+        &format!("access-key delete {}", key.as_str().unwrap()),
         0,
     );
     iam("delete-user --user-name adam");
@@ -362,7 +362,7 @@ fn grants_of_the_last_release_are_taken_over_unless_they_were_edited() {
     let (_scratch, options) = serve(1);
     let server = start_with_objects(&options);
     run(&server, "iam create-user --user-name ann", 0);
-    let ann = server.add_with_key("ann", &["user", "key-add", "ann"]);
+    let ann = server.add_with_key("ann", &["access-key", "create", "ann"]);
     let listing = |folder: &str| {
         let mut statement = allow("s3:ListBucket", BUCKET);
         statement["Condition"] = json!({"StringLike": {"s3:prefix": format!("{folder}*")}});

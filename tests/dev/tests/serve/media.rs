@@ -66,7 +66,7 @@ fn advice_for_a_damaged_label_replaces_the_disk() {
     let server = Server::start(&options);
     let problems = run(&server, "status", 2)["problems"].to_string();
     assert!(!problems.contains("restart dev"), "{problems}");
-    let command = format!("replace-disk {}", disk.display());
+    let command = format!("disk replace {}", disk.display());
     assert!(
         problems.contains("label is damaged") && problems.contains(&command),
         "{problems}"

@@ -14,7 +14,7 @@ fn swapped_and_changed_mount_points_need_nothing() {
     let added = scratch.path().join("added");
     fs::create_dir(&added).unwrap();
     let server = start_with_objects(&options);
-    run(&server, &format!("add-disk {}", added.display()), 0);
+    run(&server, &format!("disk add {}", added.display()), 0);
     wait_until_safe(&server, 1);
     server.kill();
 
@@ -53,10 +53,10 @@ fn mistyped_or_omitted_directory_replaces_no_disk() {
     let message = finding(&status, "disk-missing").unwrap();
     let second = second.to_str().unwrap();
     assert!(
-        message.contains(second) && message.contains("add-disk"),
+        message.contains(second) && message.contains("disk add"),
         "{message}"
     );
-    run(&server, &format!("add-disk {second}"), 0);
+    run(&server, &format!("disk add {second}"), 0);
     wait_until_safe(&server, 1);
     server.kill();
 

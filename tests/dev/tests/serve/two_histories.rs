@@ -33,7 +33,7 @@ fn disk_that_was_used_elsewhere_stays_untouched_until_one_history_is_chosen() {
     use_elsewhere(&options, &laptop);
     let before = files(&laptop);
 
-    let refused = server.admin(&["add-disk", laptop.to_str().unwrap()]);
+    let refused = server.admin(&["disk", "add", laptop.to_str().unwrap()]);
     assert!(
         refused.stderr.contains("two histories"),
         "{}",
@@ -87,7 +87,7 @@ fn copy_is_quiet_and_leaves_the_original_alone() {
     let added = scratch.path().join("added");
     fs::create_dir(&added).unwrap();
     let server = start_with_objects(&options);
-    run(&server, &format!("add-disk {}", added.display()), 0);
+    run(&server, &format!("disk add {}", added.display()), 0);
     wait_for_status(&server, |status| {
         status["server"]["directories"][2]["has_metadata"] == true
     });

@@ -43,7 +43,7 @@ fn pulled_disk_is_explained_without_the_words_of_a_cluster() {
     let mut findings = status["findings"].as_array().unwrap().iter();
     let cause = findings.find(|finding| finding["advice"]["about"] == disk);
     let advice = &cause.unwrap()["advice"];
-    let cure = format!("cairn admin replace-disk {disk}");
+    let cure = format!("cairn admin disk replace {disk}");
     assert_eq!(advice["title"], "Disk missing");
     assert_eq!(advice["command"], cure);
     let text = server.admin(&["status"]).stdout;

@@ -116,13 +116,13 @@ fn conversion_follows_the_mapping_and_the_emptied_disks_can_be_drained() {
     admin(server, MAP_CLASS);
     assert!(admin(server, "convert --all --wait").contains("2.0 MiB in 1 object or part"));
     eventually(server, || stored_mib(server) == [4, 3]);
-    let refused = server.admin(&["drain", hdd]).stderr;
+    let refused = server.admin(&["disk", "drain", hdd]).stderr;
     assert!(refused.contains("3 usable disks of class hdd"), "{refused}");
 
     admin(server, "storage-class unset GLACIER_IR");
     admin(server, "convert --all --wait");
     eventually(server, || stored_mib(server) == [8, 0]);
-    admin(server, &format!("drain {hdd} --wait"));
+    admin(server, &format!("disk drain {hdd} --wait"));
     check(server, "cold", &cold);
 }
 

@@ -131,18 +131,18 @@ pub(super) fn processes_table(status: &ClusterStatus) -> String {
     nodes_table(&[status.nodes.as_slice(), &status.gateways].concat())
 }
 
-/// Returns the text of `cairn admin nodes`.
+/// Returns the text of `cairn admin node list`.
 pub(crate) fn nodes_text(status: &ClusterStatus) -> String {
     if status.server.is_none() {
         return processes_table(status);
     }
     format!(
-        "one server, with release {}; `cairn admin disks` lists its disks",
+        "one server, with release {}; `cairn admin disk list` lists its disks",
         status.version
     )
 }
 
-/// Returns the text of `cairn admin groups`. For a single server, it lists the copies of the metadata.
+/// Returns the text of `cairn admin metadata-group list`. For a single server, it lists the copies of the metadata.
 pub(crate) fn groups_text(status: &ClusterStatus) -> String {
     if status.server.is_none() {
         groups_table(&status.groups)

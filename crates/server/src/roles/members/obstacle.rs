@@ -51,7 +51,7 @@ pub(super) fn describe(nodes: &[MetaNode], is_found: impl Fn(&MetaNode) -> bool)
     };
     let mut value = format!("{:?}", files::entries(&voters));
     if value.len() > VALUE_LEN_MAX {
-        "the metadata nodes that `cairn admin nodes` lists".clone_into(&mut value);
+        "the metadata nodes that `cairn admin node list` lists".clone_into(&mut value);
     }
     Some(format!(
         "its setting cluster.members leads to {cause}: set it to {value}, and restart the process"

@@ -36,7 +36,7 @@ pub(super) async fn leave_groups(meta: &Arc<Meta>, client: &MetaClient) -> Resul
             tracing::warn!(
                 ?groups,
                 "this node was removed or replaced, and exits once these groups have given it up. If a replacement with \
-                 its name does not run, start that one, or remove it with `cairn admin remove-node`"
+                 its name does not run, start that one, or remove it with `cairn admin node remove`"
             );
         }
         attempts.wait().await;

@@ -285,7 +285,7 @@ fn key_policies(user: &User) -> impl Iterator<Item = StoredPolicy> {
             title: format!("the policy of access key {key}"),
             attachment: Attachment::LaxIdentity,
             command: format!(
-                "cairn admin user key-remove {} && cairn admin user key-add {}{}{} --policy-file ",
+                "cairn admin access-key delete {} && cairn admin access-key create {}{}{} --policy-file ",
                 quote(key),
                 quote(&user.entity.name),
                 name.unwrap_or_default(),

@@ -48,13 +48,13 @@ pub(super) fn check(name: &str, target: &str, condition: &DiskCondition) -> Opti
             FindingKind::DiskSlow,
             DiskStateName::Slow,
             "see `cairn admin top` for the load, and `cairn admin requests` for the delays; if this persists, check the disk, and move its data away",
-            "drain",
+            "disk drain",
         ),
         DiskHealth::ReadOnly => (
             FindingKind::DiskReadOnly,
             DiskStateName::ReadOnly,
             "check its file system; if that cannot be repaired, unmount it, mount an empty disk in its place, and replace the disk",
-            "replace-disk",
+            "disk replace",
         ),
         DiskHealth::In | DiskHealth::Full | DiskHealth::Failed | DiskHealth::Gone => return None,
     };

@@ -100,19 +100,19 @@ pub(super) fn cure(finding: Finding, directory: &DirectoryStatus) -> Finding {
             format!(
                 "{first}; otherwise run `mkdir -p {new}` as the server's user, and replace the disk"
             ),
-            format!("cairn admin replace-disk {path} --path {new}"),
+            format!("cairn admin disk replace {path} --path {new}"),
         );
     }
     let first = if directory.is_omitted {
-        "the server was started without it, so run `cairn admin add-disk` with the path that it has now".to_owned()
+        "the server was started without it, so run `cairn admin disk add` with the path that it has now".to_owned()
     } else if directory.is_present {
-        format!("if you can repair it, run `cairn admin add-disk {path}` afterwards")
+        format!("if you can repair it, run `cairn admin disk add {path}` afterwards")
     } else {
         "if its disk still works, mount it again and check its owner".to_owned()
     };
     finding.cure_with(
         format!("{first}; {}", replacement(&path)),
-        format!("cairn admin replace-disk {path}"),
+        format!("cairn admin disk replace {path}"),
     )
 }
 

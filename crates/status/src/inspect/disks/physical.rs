@@ -65,7 +65,7 @@ pub(crate) fn check_nodes(status: &ClusterStatus) -> Vec<Finding> {
             paths.join(", ")
         );
         FindingKind::DisksShared.about(node, message).cure(
-"add a disk for each with `cairn admin add-disk`, and empty the others with `cairn admin drain`")
+"add a disk for each with `cairn admin disk add`, and empty the others with `cairn admin disk drain`")
     });
     findings.collect()
 }

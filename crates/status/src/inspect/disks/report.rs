@@ -156,7 +156,7 @@ impl<'a> StorageReport<'a> {
         };
         finding.cure(format!(
             "start it, or check its log and the network; only if it is lost for good, remove it with \
-             `cairn admin remove-node {target} --wait`"
+             `cairn admin node remove {target} --wait`"
         ))
     }
 
@@ -174,15 +174,15 @@ impl<'a> StorageReport<'a> {
                 continue;
             }
             let (user, command) = match directory {
-                Some(one) => ("the server", format!("add-disk {}", quote(&one.path))),
+                Some(one) => ("the server", format!("disk add {}", quote(&one.path))),
                 None if self.server.is_some() => {
-                    ("the server", format!("add-disk {}", quote(path)))
+                    ("the server", format!("disk add {}", quote(path)))
                 }
                 None if lacks_disk => (
                     name,
-                    format!("replace-disk {}", quote(&format!("{name}:{path}"))),
+                    format!("disk replace {}", quote(&format!("{name}:{path}"))),
                 ),
-                None => (name, format!("add-disk {} {}", quote(name), quote(path))),
+                None => (name, format!("disk add {} {}", quote(name), quote(path))),
             };
             let subject = Subject::Directory {
                 node: name.to_owned(),
@@ -272,7 +272,7 @@ impl<'a> StorageReport<'a> {
         let (name, way_back) = match self.server {
             Some(_) => (
                 "a disk".to_owned(),
-                "if the old disk still works, do not wipe it, because `cairn admin add-disk` can bring it back; ",
+                "if the old disk still works, do not wipe it, because `cairn admin disk add` can bring it back; ",
             ),
             None => (format!("disk {id} of {node}"), ""),
         };
@@ -299,7 +299,7 @@ impl<'a> StorageReport<'a> {
                     "if its disk still works, mount it again, or put a lost disk/label back from a copy, and restart the server; {}",
                     directories::replacement(&path)
                 ),
-                format!("cairn admin replace-disk {arguments}"),
+                format!("cairn admin disk replace {arguments}"),
             );
         }
         let site = disk.site.as_ref().filter(|_| directory.is_none());
@@ -314,7 +314,7 @@ impl<'a> StorageReport<'a> {
         let place = site.map_or_else(String::new, |site| format!(" at {}", site.path));
         finding.cure_with(
             format!("check that it is mounted{place}, then restart {node}; {IN_PLACE}"),
-            format!("cairn admin replace-disk {id}"),
+            format!("cairn admin disk replace {id}"),
         )
     }
 
@@ -339,7 +339,7 @@ impl<'a> StorageReport<'a> {
                 "if you can, {remedy} {} and restart {node}; {IN_PLACE}",
                 disk.path
             ),
-            format!("cairn admin replace-disk {}", self.target_of(id)),
+            format!("cairn admin disk replace {}", self.target_of(id)),
         )
     }
 

@@ -46,7 +46,7 @@ pub(crate) fn no_quorum(
     let stopping = disks.find(|disk| shards.is_stopping(disk.id));
     match stopping.and_then(|disk| layout.node_of(disk.id)) {
         Some(node) => finding.cure(format!(
-            "bring back the missing and failed disks, or run `cairn admin prepare-stop --cancel` for {}, \
+            "bring back the missing and failed disks, or run `cairn admin node prepare-stop --cancel` for {}, \
              which takes no writes while it is prepared to stop",
             node.name
         )),

@@ -218,7 +218,7 @@ fn deleted_bucket_returns_with_its_owner_its_versions_and_its_safe_settings() {
 
     // A later user of the same name would inherit the access.
     delete_bucket(&alice);
-    run(&server, "user remove bob", 0);
+    run(&server, "user delete bob", 0);
     let restored = run(&server, "backup restore files", 0);
     assert!(
         restored["notes"]
