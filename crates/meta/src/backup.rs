@@ -239,7 +239,7 @@ impl Backup {
             now_ms: node.clock().now().as_millis(),
             held_bytes,
             max_held_bytes,
-            retention_ms: Some(millis(self.config.retention)),
+            retention_ms: Some(millis(self.config.policy.borrow().retention)),
             is_hold_full: held_bytes > max_held_bytes,
             ..status
         })
