@@ -229,10 +229,14 @@ def read_readiness(importer: Importer, _status: Status) -> str | None:
 
 
 def count_copies(importer: Importer, _promise: str) -> str | None:
-    """Clients would read from the source, so only the counts show that the objects of the set-up have arrived."""
+    """Clients would read from the source, so only the counts show that the objects of the set-up have arrived.
+
+    The bucket's count is exact. That of the import omits the copies of a step that a command or a crash has ended.
+    """
     job = importer.job()
-    if job["copied"]["versions"] < OLD_OBJECTS or job["last"]["problem_count"]:
-        return f"the copy has not caught up: {job}"
+    [bucket] = json.loads(importer.server.cairn("admin", "bucket", "list", "--json", is_shown=False).stdout)
+    if bucket["objects"] < OLD_OBJECTS or job["last"]["problem_count"]:
+        return f"the copy has not caught up with {bucket['objects']} objects: {job}"
     return None
 
 
