@@ -1,6 +1,7 @@
 //! Wrong wall clocks for processes, through libfaketime.
 
 use std::fs;
+use std::path::Path;
 
 /// Returns the variables that shift the wall clock of a process by an offset such as `-5m`. Its monotonic clock
 /// stays true.
@@ -18,4 +19,19 @@ pub fn environment(offset: &str) -> [(String, String); 3] {
         ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
     ]
     .map(|(name, value)| (name.to_owned(), value))
+}
+
+/// Like [`environment`], with the offset in a file, which may change while the process runs.
+pub fn following(file: &Path) -> [(String, String); 4] {
+    let [library, _, monotonic] = environment("");
+    let file = (
+        "FAKETIME_TIMESTAMP_FILE".to_owned(),
+        file.display().to_string(),
+    );
+    [
+        library,
+        monotonic,
+        file,
+        ("FAKETIME_NO_CACHE".to_owned(), "1".to_owned()),
+    ]
 }

@@ -12,10 +12,11 @@ use std::time::Duration;
 use cairn_census::reports::CENSUS_RECORD;
 use cairn_census::{Census, GroupTotals, PASS_RECORD, Pass};
 use cairn_cluster_client::QueryError;
-use cairn_runtime::Mutex;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::{Mutex, millis};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
+use cairn_types::time::Timestamp;
 
 use crate::collect::Collector;
 use crate::coordinator::Term;
@@ -83,6 +84,12 @@ impl CensusState {
         }
     }
 
+    /// Whether the last census looks far older than any pause allows, as it does after a step of the clock.
+    fn looks_outdated(&self, now: Timestamp) -> bool {
+        let age_ms = |last: Arc<Census>| now.as_millis().saturating_sub(last.finished_ms);
+        self.last().map_or(0, age_ms) > millis(2 * LONGEST_INTERVAL)
+    }
+
     fn is_whole(&self) -> bool {
         self.last().is_some_and(|census| census.counts.is_whole())
     }
@@ -131,6 +138,7 @@ impl EndedPass {
     fn is_next_due(&self, term: &Term<'_>, have_disks_changed: bool, is_published: bool) -> bool {
         let has_changed = have_disks_changed
             || term.census.is_requested.load(Ordering::Relaxed)
+            || term.census.looks_outdated(term.clock.now())
             || term.topology.current().topology().epoch != self.epoch;
         let occasion = if has_changed {
             Occasion::Change
@@ -234,6 +242,7 @@ async fn publish(
     written_at: Option<Duration>,
 ) -> Option<Duration> {
     let census = Arc::new(census);
+    let written_at = written_at.filter(|_| !term.census.looks_outdated(term.clock.now()));
     let last = term.census.last.lock().replace(Arc::clone(&census));
     let is_recent = written_at.is_some_and(|at| term.since(at) < REWRITE_INTERVAL);
     if is_recent && last.is_some_and(|last| last.has_same_counts(&census)) {

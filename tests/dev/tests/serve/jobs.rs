@@ -3,10 +3,10 @@
 use std::fs;
 
 use cairn_dev_tests::server::Server;
-use cairn_dev_tests::wait;
+use cairn_dev_tests::{fake_time, wait};
 use serde_json::Value;
 
-use super::{TIMEOUT, serve, start_with_objects};
+use super::{TIMEOUT, serve, start_with_objects, wait_for_status};
 use crate::census::run;
 
 const RELOAD: &str = "reload master keys";
@@ -59,4 +59,24 @@ fn jobs_are_listed_with_their_last_run_and_error() {
     for metric in ["cairn_job_runs_total", "cairn_job_failures_total"] {
         assert!(metrics.count(metric, &[("name", RELOAD)]) > 0, "{metric}");
     }
+}
+
+#[test]
+fn census_is_repeated_after_the_clock_has_jumped_ahead() {
+    let (scratch, mut options) = serve(1);
+    let offset = scratch.path().join("offset");
+    fs::write(&offset, "-13h").unwrap();
+    for (name, value) in fake_time::following(&offset) {
+        options = options.env(&name, &value);
+    }
+    let server = Server::start(&options);
+    let has_counted = || server.scrape().count("cairn_census_passes_total", &[]) > 0;
+    assert!(wait::until(TIMEOUT, has_counted));
+
+    fs::write(offset.with_extension("new"), "+0").unwrap();
+    fs::rename(offset.with_extension("new"), &offset).unwrap();
+    wait_for_status(&server, |status| {
+        let age_ms = status["census"]["age_ms"].as_u64();
+        age_ms.is_some_and(|age_ms| age_ms < 3_600_000)
+    });
 }
