@@ -185,12 +185,14 @@ pub(super) fn keep_out_other_histories(found: &mut Vec<Contents>, roster: &Roste
     }
 }
 
-/// Adds the directories that a witness lists as added, if all configured directories are missing. Blocks.
+/// Adds the directories that a witness lists as added, if no configured directory has a roster, because they are
+/// missing or the file is damaged. Blocks.
 ///
 /// # Errors
 /// When the witness shows that the configured directories held a store, and nothing of it is found.
 pub(super) fn add_from_witness(found: &mut Vec<Contents>, state: &Path) -> Result<()> {
-    if found.iter().any(|one| one.directory.is_present()) {
+    let present = found.iter().filter(|one| one.directory.is_present());
+    if present.clone().any(|one| one.roster.is_some()) {
         return Ok(());
     }
     let is_configured =
@@ -200,6 +202,13 @@ pub(super) fn add_from_witness(found: &mut Vec<Contents>, state: &Path) -> Resul
         let Some(listed) = witness.directories.iter().find(is_configured) else {
             continue;
         };
+        let is_in_place = |Contents { directory, .. }: &Contents| {
+            let entry = witness.entry_of(directory);
+            entry.is_some_and(|entry| entry.path == directory.path)
+        };
+        if !present.clone().all(is_in_place) {
+            continue;
+        }
         former = Some(listed.path.clone());
         let mut added = added(&witness).map(|listed| added_directory(&listed.path));
         if let Some(contents) = added.find(|one| {
@@ -211,7 +220,7 @@ pub(super) fn add_from_witness(found: &mut Vec<Contents>, state: &Path) -> Resul
         }
     }
     ensure!(
-        former.is_none(),
+        former.is_none() || present.count() > 0,
         "{} held a store, but is empty or unreadable: mount its disk; to create a new, empty store there, add --replace-lost",
         former.unwrap_or_default().display()
     );

@@ -37,6 +37,22 @@ fn store_of_dev_grows_from_one_disk_to_four_and_then_outlives_the_first() {
 }
 
 #[test]
+fn added_disk_is_found_although_the_named_directory_has_a_damaged_list() {
+    let (scratch, options) = serve(1);
+    let server = start_with_objects(&options);
+    let added = scratch.disks(2).remove(1);
+    fs::create_dir(&added).unwrap();
+    run(&server, &format!("add-disk {}", added.display()), 0);
+    wait_until_safe(&server, 1);
+    server.kill();
+
+    fs::write(options.disks[0].join("cairn-directories.json"), "{").unwrap();
+    let server = Server::start(&options);
+    wait_until_safe(&server, 1);
+    assert!(has(&server, "first"));
+}
+
+#[test]
 fn advice_for_a_missing_disk_replaces_it() {
     let (_scratch, options) = serve(2);
     let mut server = start_with_objects(&options);
