@@ -67,6 +67,22 @@ fn restore_of_the_metadata_finds_the_added_disk() {
 }
 
 #[test]
+fn added_disk_is_found_although_the_named_directory_has_a_damaged_list() {
+    let (scratch, options) = serve(1);
+    let server = start_with_objects(&options);
+    let added = scratch.disks(2).remove(1);
+    fs::create_dir(&added).unwrap();
+    run(&server, &format!("disk add {}", added.display()), 0);
+    wait_until_safe(&server, 1);
+    server.kill();
+
+    fs::write(options.disks[0].join("cairn-directories.json"), "{").unwrap();
+    let server = Server::start(&options);
+    wait_until_safe(&server, 1);
+    assert!(has(&server, "first"));
+}
+
+#[test]
 fn advice_for_a_missing_disk_replaces_it() {
     let (_scratch, options) = serve(2);
     let mut server = start_with_objects(&options);
