@@ -294,8 +294,8 @@ impl Run {
         self.outcome = Outcome::Skipped;
     }
 
-    /// Ends a run because this process has no such work at present, for example as a follower or between two scrubs. It is not counted,
-    /// and the job is no longer failing.
+    /// Ends a run because this process has no such work at present, for example as a follower or between two
+    /// scrubs. It is not counted, and the job is no longer failing.
     pub fn stand_by(mut self) {
         self.outcome = Outcome::StoodBy;
     }

@@ -2,7 +2,8 @@
 //! the server can respond.
 //!
 //! Some test libraries treat an open port as the sign that the server is ready. Reserving the ports early still
-//! detects a port that is in use before any file is created.
+//! detects a port that is in use before any file is created. Only for a caller that expects `RustFS` does the S3 port
+//! open at once.
 
 use std::io;
 use std::net::SocketAddr;
