@@ -117,7 +117,7 @@ impl TargetSettings {
             }
             check_value(kind, key, value)?;
         }
-        if let Some(key) = kind.required_keys().iter().find(|key| !self.has(key)) {
+        if let Some(key) = kind.required_keys().iter().find(|key| !self.provides(key)) {
             return Err(invalid(key, format!("must be set for the type {kind}")));
         }
         self.check_login(kind)?;
@@ -137,6 +137,12 @@ impl TargetSettings {
     /// Whether a key has a value that is not empty.
     pub fn has(&self, key: &str) -> bool {
         self.get(key).is_some()
+    }
+
+    /// Whether a key has a value, or names the file of a secret that was given directly.
+    fn provides(&self, key: &str) -> bool {
+        let is_of_secret = matches!(key, "password_file" | "secret_key_file");
+        self.has(key) || (is_of_secret && self.secret.is_some())
     }
 
     fn addresses(&self, kind: Kind) -> Result<Vec<Address>, SettingError> {
@@ -180,9 +186,13 @@ impl TargetSettings {
             ("username", "password_file", !is_password_optional),
         ];
         for (key, needed, applies) in dependencies {
-            if applies && self.has(key) && !self.has(needed) {
+            if applies && self.has(key) && !self.provides(needed) {
                 return Err(invalid(needed, format!("must be set together with {key}")));
             }
+        }
+        let needs_user = matches!(kind, Kind::Kafka | Kind::Amqp | Kind::Mqtt);
+        if needs_user && self.secret.is_some() && !self.has("username") {
+            return Err(invalid("username", "must be set together with secret"));
         }
         if self.has("token_file") && self.has("username") {
             return Err(invalid(

@@ -1,8 +1,13 @@
 //! Settings of the receivers of events: the sections `[events.targets.NAME]`.
 
+use cairn_runtime::Secret;
+
 use crate::event_target::{KEYS, LIST_KEYS};
 use crate::named::{Family, plain};
 use crate::{Config, ConfigError, values};
+
+/// Key for the password, token or secret key of a target in the store. A configuration file names a file instead.
+pub(super) const SECRET: &str = "secret";
 
 pub(super) const TARGETS: Family = Family {
     section: "events.targets",
@@ -10,6 +15,10 @@ pub(super) const TARGETS: Family = Family {
     keys: KEYS,
     lists: LIST_KEYS,
     set: |config, name, key, typed| {
+        let target = config.targets.entry(name.to_owned()).or_default();
+        if key == SECRET {
+            return target.set_secret(Secret::new(typed.to_owned()));
+        }
         let value = if key.ends_with("_file") {
             values::path(typed).to_owned()
         } else if LIST_KEYS.contains(&key) {
@@ -17,7 +26,6 @@ pub(super) const TARGETS: Family = Family {
         } else {
             plain(typed)
         };
-        let target = config.targets.entry(name.to_owned()).or_default();
         target.set(key, value);
     },
 };

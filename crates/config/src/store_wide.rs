@@ -1,6 +1,7 @@
 //! Settings that concern the whole store, as plain pairs of name and value. `cairn-settings` keeps them in the store.
 //!
-//! They have the names, parsers and checks of the configuration file. Only `secret_key` exists in no file.
+//! They have the names, parsers and checks of the configuration file. Only `secret_key` and a target's
+//! `secret` exist in no file.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
 use crate::alerts::{SecretText, WEBHOOKS};
-use crate::events::TARGETS;
+use crate::events::{self, TARGETS};
 use crate::load::SettingOrigin;
 use crate::named::{Family, plain};
 use crate::replication::REMOTES;
@@ -123,7 +124,7 @@ pub fn section_of(name: &str) -> &str {
 pub fn is_secret(name: &str) -> bool {
     let is_receiver = is_within(name, WEBHOOKS.section) || is_within(name, TARGETS.section);
     match name.rsplit('.').next() {
-        Some(SECRET_KEY) => true,
+        Some(SECRET_KEY | events::SECRET) => true,
         Some("url" | "token") => is_receiver,
         _ => SECRETS.contains(&name),
     }
@@ -183,6 +184,7 @@ pub fn check_name(name: &str) -> Result<(), String> {
 /// One line with advice, which repeats no secret.
 pub fn parse(name: &str, typed: &str) -> Result<String, String> {
     check_name(name)?;
+    refuse_secret_file(name)?;
     if typed.len() > VALUE_LEN_MAX || typed.contains(char::is_control) {
         return Err(format!(
             "{name} must be one line of at most {VALUE_LEN_MAX} bytes"
@@ -249,7 +251,7 @@ impl Config {
             Area::Remotes => config.check_remotes(),
             Area::Targets => config.check_targets(),
         };
-        checked.map_err(offer_secret_key)?;
+        checked.map_err(ask_for_secret)?;
         Ok(config)
     }
 
@@ -334,12 +336,35 @@ fn split_named(name: &str) -> Option<(&'static Family, &str, &str)> {
 
 fn find_named(family: &Family, section: &str, key: &str) -> Result<(), String> {
     let is_s3_server = [TIERS.section, REMOTES.section].contains(&family.section);
-    let key = if is_s3_server && key == SECRET_KEY {
-        "secret_key_file"
-    } else {
-        key
+    let key = match key {
+        SECRET_KEY if is_s3_server => "secret_key_file",
+        events::SECRET if family.section == TARGETS.section => "password_file",
+        _ => key,
     };
     family.find(section, key).map(drop)
+}
+
+/// Refuses a setting that names a file with a secret. Its content is sent to a server that the caller chooses, so the
+/// root keys would give access to every file that the process can read, such as the master key.
+fn refuse_secret_file(name: &str) -> Result<(), String> {
+    let Some(direct) = name.strip_suffix("_file") else {
+        return Ok(());
+    };
+    let key = direct.rsplit('.').next().unwrap_or_default();
+    let direct = match key {
+        "ca" => return Ok(()),
+        "password" | "token" | SECRET_KEY if Area::Targets.has(name) => {
+            format!("{}.{}", section_of(name), events::SECRET)
+        }
+        _ => direct.to_owned(),
+    };
+    let instead = match check_name(&direct) {
+        Ok(()) => format!("give the secret itself as {direct}, or "),
+        Err(_) => String::new(),
+    };
+    Err(format!(
+        "{name} makes the server send one of its files, so no command can set it: {instead}set it in the configuration file"
+    ))
 }
 
 /// Returns a typed value of a named section without its quotes and brackets.
@@ -387,15 +412,20 @@ fn from_fixed(values: &Values) -> Result<Config, ConfigError> {
     Ok(config)
 }
 
-/// Rewords the error about a missing `secret_key_file`, because the store also takes the secret itself.
-fn offer_secret_key(error: ConfigError) -> ConfigError {
-    match &error {
-        ConfigError::Value { setting, .. }
-            if setting.ends_with(".secret_key_file") && !Area::Targets.has(setting) =>
-        {
-            let setting = setting.trim_end_matches("_file");
-            ConfigError::value(setting, "or secret_key_file must be set")
+/// Rewords the error about a missing file with a secret, because the store takes the secret itself.
+fn ask_for_secret(error: ConfigError) -> ConfigError {
+    let ConfigError::Value { setting, reason } = &error else {
+        return error;
+    };
+    let section = section_of(setting);
+    match setting.rsplit('.').next() {
+        Some("password_file" | "secret_key_file") if Area::Targets.has(setting) => {
+            ConfigError::value(&format!("{section}.{}", events::SECRET), reason)
         }
+        Some("secret_key_file") => ConfigError::value(
+            &format!("{section}.{SECRET_KEY}"),
+            "must be set, or else secret_key_file in the configuration file",
+        ),
         _ => error,
     }
 }
@@ -463,6 +493,10 @@ mod tests {
             ("tiers.cold.password", "hush", "a tier has"),
             ("events.targets.a.secret_key", "hush", "a target has"),
             ("backup.ca_file", "ca.pem", "absolute path"),
+            ("alerts.webhooks.a.token_file", "/key", "a.token, or set"),
+            ("events.targets.a.token_file", "/key", "a.secret, or set"),
+            ("events.targets.a.key_file", "/key", "it: set it in the"),
+            ("backup.web_identity_token_file", "/key", "no command can"),
             ("alerts.smtp_password", "hush\nhush", "one line"),
             ("alerts.smtp_password", HIDDEN, "the secret itself"),
         ] {
@@ -483,11 +517,35 @@ mod tests {
         ];
         let check = |pairs: &[_]| Config::default().with_area(Area::Tiers, &parsed(pairs));
         let error = check(&pairs).unwrap_err().to_string();
-        assert!(error.contains("secret_key or secret_key_file"), "{error}");
+        assert!(
+            error.contains("tiers.cold.secret_key must be set"),
+            "{error}"
+        );
         pairs.push(("tiers.cold.secret_key", "hush"));
         assert!(!format!("{:?}", check(&pairs).unwrap()).contains("hush"));
-        pairs.push(("tiers.cold.secret_key_file", "/secret"));
-        assert!(check(&pairs).is_err());
+        let mut with_pin = parsed(&pairs);
+        with_pin.insert("tiers.cold.secret_key_file".to_owned(), "/a".to_owned());
+        assert!(Config::default().with_area(Area::Tiers, &with_pin).is_err());
+    }
+
+    #[test]
+    fn target_takes_its_password_as_a_secret() {
+        let mut pairs = vec![
+            ("events.targets.a.type", "kafka"),
+            ("events.targets.a.url", "kafka://a.invalid"),
+            ("events.targets.a.topic", "files"),
+            ("events.targets.a.username", "me"),
+        ];
+        let check = |pairs: &[_]| Config::default().with_area(Area::Targets, &parsed(pairs));
+        let error = check(&pairs).unwrap_err().to_string();
+        assert!(error.contains("a.secret must be set"), "{error}");
+        pairs.push(("events.targets.a.secret", "hush"));
+        let secret = check(&pairs).unwrap().targets["a"].secret().cloned();
+        assert_eq!(secret.unwrap().expose(), "hush");
+        assert_eq!(shown("events.targets.a.secret", "hush"), HIDDEN);
+        pairs.remove(3);
+        let error = check(&pairs).unwrap_err().to_string();
+        assert!(error.contains("a.username must be set"), "{error}");
     }
 
     #[test]
