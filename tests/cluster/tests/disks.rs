@@ -105,12 +105,19 @@ fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
     wait_for_conditions(&cluster, "storage-1", &["in"]);
     assert_eq!(disks_of(&cluster, "storage-1")[0]["disk"], first["disk"]);
 
-    // The settings name only the removed disk, which is now taken out of the machine.
-    cluster.control("stop", &["storage-1"]);
-    fs::remove_dir_all(&own).unwrap();
-    cluster.control("start", &["storage-1"]);
-    wait_for_conditions(&cluster, "storage-1", &["in"]);
-    assert_eq!(disks_of(&cluster, "storage-1")[0]["disk"], first["disk"]);
+    // The settings name only the removed disk, whose list ends with its successor. Both leave the machine in turn.
+    let newest = own.with_file_name("newest-disk");
+    fs::create_dir(&newest).unwrap();
+    cluster.admin_stdout(&["disk", "add", "storage-1", text(&newest)]);
+    let new_name = format!("storage-1:{}", text(&new));
+    cluster.admin_stdout(&["disk", "remove", &new_name, "--wait", "--timeout=2m"]);
+    for removed in [&new, &own] {
+        cluster.control("stop", &["storage-1"]);
+        fs::remove_dir_all(removed).unwrap();
+        cluster.control("start", &["storage-1"]);
+        wait_for_conditions(&cluster, "storage-1", &["in"]);
+        assert_eq!(disks_of(&cluster, "storage-1")[0]["path"], text(&newest));
+    }
     cluster.finish(&[]);
 }
 

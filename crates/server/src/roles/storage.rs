@@ -254,8 +254,13 @@ async fn open(
 ) -> Result<Storage> {
     let cluster = topology.current().topology().cluster;
     let section = &process.config.storage;
-    let contents = DirectoryContents::read(&section.directories, LABEL_TIMEOUT).await;
-    let registered = RegisteredDisks::of(&topology.current(), node);
+    let layout = topology.current();
+    let mut contents = DirectoryContents::read(&section.directories, LABEL_TIMEOUT).await;
+    let name = &process.config.node.name;
+    contents
+        .add_recorded(&section.directories, &layout, name, LABEL_TIMEOUT)
+        .await;
+    let registered = RegisteredDisks::of(&layout, node);
     let mut config = contents.select(&section.directories, &registered, replaces_lost);
     apply_storage_settings(&process.config, &mut config);
     config.node_name.clone_from(&process.config.node.name);

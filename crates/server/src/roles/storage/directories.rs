@@ -46,6 +46,32 @@ impl RegisteredDisks {
     }
 }
 
+/// Returns the directories beside the `known` ones that hold the disks which the metadata records for a node there.
+pub(super) async fn recorded(
+    layout: &Layout,
+    node_name: &str,
+    known: &[PathBuf],
+    timeout: Duration,
+) -> Vec<PathBuf> {
+    let mut recorded = Vec::new();
+    for disk in &layout.topology().disks {
+        let is_own = layout
+            .node(disk.node)
+            .is_some_and(|node| node.name == node_name);
+        if let Some(site) = &disk.site
+            && is_own
+            && !layout.condition(disk.id).is_replaced()
+        {
+            recorded.push((disk.id, PathBuf::from(&site.path)));
+        }
+    }
+    recorded.retain(|(_, path)| !known.contains(path));
+    let paths: Vec<PathBuf> = recorded.iter().map(|(_, path)| path.clone()).collect();
+    let contents = DirectoryContents::read(&paths, timeout).await;
+    recorded.retain(|(disk, path)| contents.has_added_disk(*disk, path));
+    recorded.into_iter().map(|(_, path)| path).collect()
+}
+
 impl DirectoryContents {
     /// Reads the configured directories, and those that their lists name. Skips directories that do not
     /// respond within `timeout`.
@@ -65,8 +91,22 @@ impl DirectoryContents {
         }
     }
 
+    /// Also reads the directories that only the metadata names. The list on a removed disk lacks later additions.
+    pub(super) async fn add_recorded(
+        &mut self,
+        configured: &[PathBuf],
+        layout: &Layout,
+        node_name: &str,
+        timeout: Duration,
+    ) {
+        let listed = self.list.entries().map(|(_, path)| path.to_owned());
+        let known: Vec<PathBuf> = listed.chain(configured.iter().cloned()).collect();
+        let paths = recorded(layout, node_name, &known, timeout).await;
+        self.add(&paths, timeout).await;
+    }
+
     /// Whether a directory holds `disk`, and a command has brought it into service there.
-    pub(super) fn has_added_disk(&self, disk: DiskId, path: &Path) -> bool {
+    fn has_added_disk(&self, disk: DiskId, path: &Path) -> bool {
         self.labels.get(path) == Some(&disk)
             && self.list.entries().any(|entry| entry == (disk, path))
     }

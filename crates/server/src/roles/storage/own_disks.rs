@@ -13,8 +13,7 @@ use cairn_startup::nodes::registration::load_topology;
 use cairn_storage::identify_all;
 use cairn_types::id::{ClusterId, NodeId};
 
-use super::directories::DirectoryContents;
-use super::{LABEL_TIMEOUT, Process, blocking, find_cluster};
+use super::{LABEL_TIMEOUT, Process, blocking, directories, find_cluster};
 
 /// Disks of a node, as far as they determine its identity.
 pub(super) struct OwnDisks {
@@ -51,21 +50,6 @@ async fn recorded_directories(process: &Process) -> Result<Vec<PathBuf>> {
     let client = process.meta_client(caller, &dialer, &discovered)?;
     let layout = load_topology(&client).await.current();
     let config = &process.config;
-    let mut recorded = Vec::new();
-    for disk in &layout.topology().disks {
-        let is_own = layout
-            .node(disk.node)
-            .is_some_and(|node| node.name == config.node.name);
-        if let Some(site) = &disk.site
-            && is_own
-            && !layout.condition(disk.id).is_replaced()
-        {
-            recorded.push((disk.id, PathBuf::from(&site.path)));
-        }
-    }
-    recorded.retain(|(_, path)| !config.storage.directories.contains(path));
-    let paths: Vec<PathBuf> = recorded.iter().map(|(_, path)| path.clone()).collect();
-    let contents = DirectoryContents::read(&paths, LABEL_TIMEOUT).await;
-    recorded.retain(|(disk, path)| contents.has_added_disk(*disk, path));
-    Ok(recorded.into_iter().map(|(_, path)| path).collect())
+    let known = &config.storage.directories;
+    Ok(directories::recorded(&layout, &config.node.name, known, LABEL_TIMEOUT).await)
 }
