@@ -33,7 +33,7 @@ use cairn_request_log::AuditLog;
 use cairn_rpc::identity::CallerIdentity;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{Metrics, Mutex, SharedClock, SystemClock, Tasks};
-use cairn_settings::Keeper;
+use cairn_settings::{Keeper, ProcessKind};
 use cairn_startup::clients::Clients;
 use cairn_startup::clients::remotes::Remotes;
 use cairn_startup::context::ProcessContext;
@@ -276,6 +276,11 @@ impl Process {
         let secrets = &self.secrets;
         let remotes = &self.remotes;
         Services::new(clients, config, secrets, remotes, cluster, federation)
+    }
+
+    /// Creates the keeper of the store's settings for this process.
+    fn settings_keeper(&self, services: &Services, kind: ProcessKind) -> Arc<Keeper> {
+        services.settings_keeper(&self.config, &self.remotes, kind, &self.checks)
     }
 
     /// Starts the monitor, and creates the admin API.

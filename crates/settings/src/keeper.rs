@@ -37,6 +37,9 @@ pub trait RunningParts: Send + Sync {
     /// Passes an area of `config` to the parts that use it. After an error, which is one line, they run as before.
     fn apply(&self, area: Area, config: Config) -> BoxFuture<'_, Result<(), String>>;
 
+    /// Receives the state of the process after each attempt to apply the settings.
+    fn observe(&self, view: &SettingsView);
+
     /// Uses the places and channels of a trial once, and returns a line for each. Changes no running part.
     fn try_out(&self, trial: Trial) -> BoxFuture<'_, Result<Vec<String>, String>>;
 }
@@ -310,6 +313,7 @@ impl Keeper {
         let tiers = of_tiers.filter_map(|(name, _)| name.split('.').nth(1));
         view.tiers = Vec::from_iter(tiers.map(str::to_owned).collect::<BTreeSet<_>>());
         view.revision = Some(progress.record.revision);
+        self.running.observe(&view);
         *self.view.lock() = view;
     }
 

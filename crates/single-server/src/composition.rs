@@ -163,7 +163,7 @@ impl Roles {
             clients.renew_lost_keys(&services.keys, secrets).await;
         }
         cairn_startup::edited_file::watch(config, None, &checks, &self.client_tasks);
-        let keeper = services.settings_keeper(config, remotes, ProcessKind::Server);
+        let keeper = services.settings_keeper(config, remotes, ProcessKind::Server, &checks);
         let mut admin = services.admin(config, monitor.with_self_checks(checks), keeper);
         admin.place_checker = Some(self.place_checker(remotes));
         Ok((services, admin))

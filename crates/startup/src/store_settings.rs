@@ -14,6 +14,7 @@ use cairn_runtime::{SharedClock, Tasks};
 use cairn_settings::{
     Change, ChangeOutcome, Keeper, KeeperParts, ProcessKind, RunningParts, SettingsView, Trial,
 };
+use cairn_status::inspect::SelfChecks;
 use futures::future::BoxFuture;
 use hyper::body::Bytes;
 
@@ -35,6 +36,8 @@ struct ProcessParts {
     topology: TopologyCache,
     clock: SharedClock,
     has_master_key: bool,
+    /// Only in a gateway, whose state reaches the status through its reports.
+    checks: Option<SelfChecks>,
 }
 
 impl SettingsService {
@@ -95,6 +98,7 @@ impl Services {
         config: &Config,
         remotes: &Remotes,
         kind: ProcessKind,
+        checks: &SelfChecks,
     ) -> Arc<Keeper> {
         let clients = &self.clients;
         let parts = ProcessParts {
@@ -102,6 +106,7 @@ impl Services {
             topology: clients.topology.clone(),
             clock: Arc::clone(&clients.context.clock),
             has_master_key: self.master_keys.is_some(),
+            checks: matches!(kind, ProcessKind::Gateway).then(|| checks.clone()),
         };
         Arc::new(Keeper::new(KeeperParts {
             config: config.clone(),
@@ -139,6 +144,13 @@ impl RunningParts for ProcessParts {
                 .await
                 .map_err(|error| format!("{error:#}"))
         })
+    }
+
+    fn observe(&self, view: &SettingsView) {
+        if let Some(checks) = &self.checks {
+            let first = view.faults.iter().next();
+            checks.set_settings_fault(first.map(|(section, fault)| format!("{section}: {fault}")));
+        }
     }
 
     fn try_out(&self, trial: Trial) -> BoxFuture<'_, Result<Vec<String>, String>> {

@@ -210,6 +210,15 @@ fn shorter_retention_of_one_node_deletes_nothing_and_a_stored_setting_reaches_al
     assert!(count() >= before + 3);
     assert_eq!(shown("backup.retention")["value"], "30d");
     assert_eq!(shown("backup.destination")["source"], "store");
+
+    let target = ["type=webhook", "url=https://127.0.0.1:1", "ca_file=/absent"]
+        .map(|setting| format!("events.targets.hook.{setting}"));
+    cluster.admin(&[
+        "config", "set", "--force", &target[0], &target[1], &target[2],
+    ]);
+    cluster.wait_for_status("a gateway lacks the file", |status| {
+        status.reports("cannot use the settings of events.targets")
+    });
     cluster.finish(&[]);
 }
 

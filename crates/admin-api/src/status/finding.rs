@@ -135,7 +135,7 @@ kinds! {
     CheckPending = "check-pending", WARNING;
     /// A running process could not start again.
     RestartBlocked = "restart-blocked", PROBLEM;
-    /// The configuration file of a process has other settings than at its start.
+    /// The configuration file of a process has other settings than at its start, or a gateway cannot use the stored ones.
     ConfigNotLoaded = "config-not-loaded", WARNING;
     /// A certificate is about to expire, or has expired.
     CertificateExpiring = "certificate-expiring", PROBLEM;

@@ -21,13 +21,20 @@ const ADMIN_CALLERS: &[Role] = &[Role::Gateway, Role::Meta];
 /// Timeout for a majority to confirm this node as the leader of the root group.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Maximum length of an encoded report in bytes, without its obstacle to a restart, its edit and its own findings.
+/// Maximum length of an encoded report in bytes, without its `TEXTS` and its own findings.
 const REPORT_LEN_MAX: usize = 960;
 
-/// Maximum length of an obstacle to a restart, and of an edit that is not loaded, in bytes.
+/// Texts in which a report describes a fault of its process, the most important first.
+const TEXTS: [fn(&mut ProcessReport) -> &mut String; 3] = [
+    |report| &mut report.restart_obstacle,
+    |report| &mut report.settings_fault,
+    |report| &mut report.unloaded_edit,
+];
+
+/// Maximum length of each of the `TEXTS` in bytes.
 const OBSTACLE_LEN_MAX: usize = 400;
 
-/// Maximum number of obstacles and edits in a list. With more, the longest list would not fit into one message.
+/// Maximum number of `TEXTS` in a list. With more, the longest list would not fit into one message.
 const LISTED_OBSTACLES_MAX: usize = 64;
 
 /// Maximum encoded length of the own findings of one process in bytes.
@@ -133,10 +140,13 @@ impl Reports for ReportService {
 
 fn is_too_long(report: &ProcessReport, role: Role) -> bool {
     let tiers_len_max = if role == Role::Meta { TIERS_LEN_MAX } else { 0 };
-    let obstacle_len = report.restart_obstacle.len();
-    let edit_len = report.unloaded_edit.len();
-    let texts_len = obstacle_len + edit_len + findings_len(report);
-    obstacle_len.max(edit_len) > OBSTACLE_LEN_MAX
+    let lengths = [
+        report.restart_obstacle.len(),
+        report.settings_fault.len(),
+        report.unloaded_edit.len(),
+    ];
+    let texts_len = lengths.iter().sum::<usize>() + findings_len(report);
+    lengths.iter().any(|len| *len > OBSTACLE_LEN_MAX)
         || report.encoded_len() > REPORT_LEN_MAX + tiers_len_max + texts_len
 }
 
@@ -144,25 +154,23 @@ fn findings_len(report: &ProcessReport) -> usize {
     report.own_findings.as_ref().map_or(0, Message::encoded_len)
 }
 
-/// Leaves out the texts beyond the limits of a list, edits before obstacles. They appear when the first ones have
-/// been removed.
+/// Leaves out the texts beyond the limits of a list. They appear when the first ones have been removed.
 fn with_limited_texts(mut processes: Vec<meta::ListedProcess>) -> Vec<meta::ListedProcess> {
-    let mut obstacles = 0;
     let mut room = LISTED_FINDINGS_LEN_MAX;
     for report in processes.iter_mut().filter_map(|one| one.report.as_mut()) {
-        obstacles += usize::from(!report.restart_obstacle.is_empty());
-        if obstacles > LISTED_OBSTACLES_MAX {
-            report.restart_obstacle.clear();
-        }
         match room.checked_sub(findings_len(report)) {
             Some(left) => room = left,
             None => report.own_findings = None,
         }
     }
-    for report in processes.iter_mut().filter_map(|one| one.report.as_mut()) {
-        obstacles += usize::from(!report.unloaded_edit.is_empty());
-        if obstacles > LISTED_OBSTACLES_MAX {
-            report.unloaded_edit.clear();
+    let mut listed = 0;
+    for text_of in TEXTS {
+        let reports = processes.iter_mut().filter_map(|one| one.report.as_mut());
+        for text in reports.map(text_of) {
+            listed += usize::from(!text.is_empty());
+            if listed > LISTED_OBSTACLES_MAX {
+                text.clear();
+            }
         }
     }
     processes
@@ -188,6 +196,7 @@ mod tests {
             }),
             restart_obstacle: "x".repeat(OBSTACLE_LEN_MAX),
             unloaded_edit: "x".repeat(OBSTACLE_LEN_MAX),
+            settings_fault: "x".repeat(OBSTACLE_LEN_MAX),
             ..ProcessReport::default()
         };
         while is_too_long(&report, role) {

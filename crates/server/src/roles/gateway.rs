@@ -165,7 +165,7 @@ async fn open(
     let probe = WriteProbe::new(&engine, process.write_health.clone());
     tasks.spawn_essential("write probe", probe.run());
 
-    let keeper = services.settings_keeper(&process.config, &process.remotes, ProcessKind::Gateway);
+    let keeper = process.settings_keeper(&services, ProcessKind::Gateway);
     store_settings::follow(&keeper, tasks).await;
     let admin = process.start_admin(super::Role::Gateway, &services, keeper, tasks);
     if replaces_lost {

@@ -1,7 +1,7 @@
 //! Findings about the settings that the store keeps: pins that differ, and nodes that cannot apply them. Does no I/O.
 
 use cairn_admin_api::printable;
-use cairn_admin_api::status::{Finding, FindingKind};
+use cairn_admin_api::status::{Finding, FindingKind, Subject};
 use cairn_cluster_client::reports::ProcessReport;
 use cairn_config::store_wide::Area;
 use cairn_settings::NodeViews;
@@ -24,16 +24,18 @@ pub(super) fn check(metadata: &MetadataReport) -> Vec<Finding> {
                 continue;
             };
             let process = if node.is_empty() { "the server" } else { node };
-            let message = format!(
-                "{process} cannot use the settings of {}: {fault}",
-                area.section()
-            );
-            let finding = kind_of(area).about(node, printable::line(&message));
-            findings
-                .push(finding.cure_with("remove the cause, or change the settings", SHOW_COMMAND));
+            let fault = format!("{}: {fault}", area.section());
+            findings.push(unusable(kind_of(area), node.into(), process, &fault));
         }
     }
     findings
+}
+
+/// Returns the finding about a process that cannot apply settings. `fault` has their section and the cause.
+pub(super) fn unusable(kind: FindingKind, subject: Subject, process: &str, fault: &str) -> Finding {
+    let message = format!("{process} cannot use the settings of {fault}");
+    let finding = kind.about(subject, printable::line(&message));
+    finding.cure_with("remove the cause, or change the settings", SHOW_COMMAND)
 }
 
 /// Whether a node's state in an area can be compared with that of the others. It cannot while the node is about to

@@ -149,7 +149,7 @@ rows! {
     BackupRetention => SERVING, "Backups are kept only briefly",
         "A mistake that is noticed after two more backups cannot be undone.";
     ConfigNotLoaded => SERVING, "Configuration not loaded",
-        "The process still uses its earlier settings. Its next restart applies the new ones, planned or not.";
+        "The process still uses its earlier settings. A restart, planned or not, applies an edited file.";
     CertificateRenewalDue => SERVING, "Certificate due for renewal", CONNECTIONS_REFUSED;
     UploadsAbandoned => SERVING, "Abandoned uploads",
         "The parts of these uploads keep their space, although no listing of objects shows them.";

@@ -64,7 +64,7 @@ impl HostedServices {
     ) -> Arc<Keeper> {
         let is_responsible = responsibility(meta);
         let kind = ProcessKind::Meta(Arc::new(move || is_responsible(GroupId::ROOT)));
-        let keeper = services.settings_keeper(&process.config, &process.remotes, kind);
+        let keeper = process.settings_keeper(services, kind);
         store_settings::follow(&keeper, tasks).await;
         self.settings.connect(&keeper);
         keeper

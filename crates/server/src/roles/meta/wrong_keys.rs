@@ -55,10 +55,10 @@ async fn keep_checking(meta: Weak<Meta>, guard: KeyGuard) {
                 {
                     tracing::info!(needed = %wrong.needed, "handed over group 0 to a node that has the master key");
                 } else {
-                    run.fail("no metadata node with the store's master key has taken over");
+                    run.fail_because("no metadata node with the store's master key has taken over");
                 }
             }
-            Err(error) => run.fail(error),
+            Err(error) => run.fail(&error),
         }
     }
 }

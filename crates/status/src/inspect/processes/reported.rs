@@ -1,5 +1,5 @@
-//! Findings that processes report about themselves: obstacles to a restart, edited files, and certificates that end.
-//! Does no I/O.
+//! Findings that processes report about themselves: obstacles to a restart, settings that are not loaded, and
+//! certificates that end. Does no I/O.
 
 use cairn_admin_api::printable;
 use cairn_admin_api::status::{CertificateStatus, Finding, FindingKind, NodeRole, Subject};
@@ -8,6 +8,7 @@ use cairn_cluster_client::reports::{ProcessList, ProcessReport, ReportedCertific
 use cairn_types::time::Timestamp;
 
 use super::own_findings::subject_of;
+use crate::inspect::settings;
 
 const DAY_SECONDS: u64 = 86_400;
 
@@ -45,6 +46,7 @@ pub(crate) fn check(
     for process in others.chain([own]) {
         findings.extend(process.check_restart());
         findings.extend(process.check_edit());
+        findings.extend(process.check_settings());
         for certificate in &process.report.certificates {
             findings.extend(process.check_certificate(certificate, now));
         }
@@ -113,6 +115,12 @@ impl CheckedProcess<'_> {
             let finding = FindingKind::ConfigNotLoaded.about(self.subject(), cause);
             finding.cure("restart it, or undo the changes")
         })
+    }
+
+    fn check_settings(&self) -> Option<Finding> {
+        let fault = &self.report.settings_fault;
+        let kind = FindingKind::ConfigNotLoaded;
+        (!fault.is_empty()).then(|| settings::unusable(kind, self.subject(), &self.title(), fault))
     }
 
     fn check_certificate(

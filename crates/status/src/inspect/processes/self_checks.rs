@@ -12,7 +12,7 @@ use cairn_types::time::Timestamp;
 
 use super::reported::certificate_finding;
 
-/// Maximum length of `ProcessReport::restart_obstacle` and `unloaded_edit` in bytes.
+/// Maximum length of `ProcessReport::restart_obstacle`, `unloaded_edit` and `settings_fault` in bytes.
 const OBSTACLE_LEN_MAX: usize = 400;
 
 /// Latest results of the background checks of this process. Clones share them.
@@ -26,6 +26,7 @@ pub(crate) type AbandonedUploads = BTreeMap<String, u64>;
 struct CheckResults {
     obstacles: BTreeMap<&'static str, String>,
     unloaded_edit: String,
+    settings_fault: String,
     certificates: BTreeMap<String, ReportedCertificate>,
     website_certificate: Option<ReportedCertificate>,
     abandoned_uploads: AbandonedUploads,
@@ -53,6 +54,14 @@ impl SelfChecks {
         let mut edit = edit.unwrap_or_default();
         edit.truncate(edit.floor_char_boundary(OBSTACLE_LEN_MAX));
         self.0.lock().unloaded_edit = edit;
+    }
+
+    /// Records a section of the store's settings that this gateway cannot use, with the cause, or that there is none.
+    /// The text is cut after 400 bytes.
+    pub fn set_settings_fault(&self, fault: Option<String>) {
+        let mut fault = fault.unwrap_or_default();
+        fault.truncate(fault.floor_char_boundary(OBSTACLE_LEN_MAX));
+        self.0.lock().settings_fault = fault;
     }
 
     /// Records a certificate in use, in place of the previous one of its setting.
@@ -96,6 +105,7 @@ impl SelfChecks {
         ProcessReport {
             restart_obstacle: obstacle.cloned().unwrap_or_default(),
             unloaded_edit: results.unloaded_edit.clone(),
+            settings_fault: results.settings_fault.clone(),
             certificates: certificates.cloned().collect(),
             own_findings: results.own_findings.clone(),
             ..report
