@@ -133,7 +133,9 @@ impl BackupStore for DirectoryStore {
         self.run(name, |root, path| {
             if_present(fs::remove_file(path))?;
             // As in a bucket, a folder ends with its last file. The removal fails while the folder has others.
-            let _ = fs::remove_dir(path.parent().unwrap_or(root));
+            if let Some(folder) = path.parent().filter(|folder| *folder != root) {
+                let _ = fs::remove_dir(folder);
+            }
             Ok(())
         })
         .await

@@ -29,6 +29,10 @@ async fn check_contract(store: &dyn BackupStore) {
     assert!(sorted_lengths(store, "a/").await.is_empty());
     assert_eq!(store.get("a/b/one").await.unwrap(), None);
     store.delete("a/b/one").await.unwrap();
+    // The place outlasts its last file.
+    store.put("only", "only".into()).await.unwrap();
+    store.delete("only").await.unwrap();
+    assert!(store.list("").await.unwrap().is_empty());
 
     for (name, content) in [
         ("a/b/one", "replaced"),
