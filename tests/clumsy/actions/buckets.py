@@ -1,5 +1,7 @@
-"""A second bucket that is deleted with its contents, also with a kill in between."""
+"""Further buckets: one is deleted with its contents, also with a kill in between, and one is shared for a while."""
 
+import http.client
+import json
 from dataclasses import replace
 
 from owner import Owner, action
@@ -8,6 +10,7 @@ from violation import Violation, expect_refusal
 from actions.growth import perhaps_interrupt
 
 BUCKET = "drafts"
+SHARED_BUCKET = "handouts"
 
 
 @action(2, when=lambda owner: not owner.mistakes and owner.status().is_healthy)
@@ -30,3 +33,32 @@ def delete_a_bucket(owner: Owner) -> None:
     response = replace(owner.client(), bucket=BUCKET).request("HEAD")
     if response.status != 404:
         raise Violation("command", f"the deleted bucket responds with {response}")
+
+
+def can_anybody_read(owner: Owner, key: str) -> bool:
+    connection = http.client.HTTPConnection(owner.client().address, timeout=30)
+    try:
+        connection.request("GET", f"/{SHARED_BUCKET}/{key}")
+        return connection.getresponse().status == 200
+    finally:
+        connection.close()
+
+
+@action(1, when=lambda owner: not owner.mistakes and owner.status().is_healthy)
+def share_a_folder_for_a_while(owner: Owner) -> None:
+    """Types the folder without its slash, beside another whose name begins alike."""
+    owner.must("bucket", "create", SHARED_BUCKET)
+    client = replace(owner.client(), bucket=SHARED_BUCKET)
+    keys = ("talk/slides", "talk-notes/draft")
+    if all(client.request("PUT", key, b"text").is_success for key in keys):
+        owner.must("bucket", "public", f"{SHARED_BUCKET}/talk", "--lift-block")
+        if (readable := [key for key in keys if can_anybody_read(owner, key)]) != ["talk/slides"]:
+            raise Violation("command", f"the folder talk was made public, and anybody can read {readable}")
+        result = owner.machine.admin("bucket", "expire", f"{SHARED_BUCKET}/talk", "--days", "7", "--json")
+        rule = json.loads(result.stdout or "{}")
+        if (rule.get("folder"), rule.get("due_objects")) != ("talk/", 0):
+            raise Violation("command", f"a rule for the new objects in talk/ gives {result.stdout}{result.stderr}")
+        owner.must("bucket", "private", SHARED_BUCKET)
+        if any(can_anybody_read(owner, key) for key in keys):
+            raise Violation("command", "anybody can read a bucket that was made private")
+    owner.must("bucket", "delete", SHARED_BUCKET, "--confirm", SHARED_BUCKET)
