@@ -280,7 +280,7 @@ pub struct AdminArguments {
 /// Server or cluster to contact. Accepted before and after the subcommand.
 #[derive(Debug, Args)]
 pub struct TargetArguments {
-    /// Directory of a cluster, from `cairn-cluster init` [default: `CAIRN_CLUSTER`, else the server or cluster of
+    /// Directory of a cluster, from `cairn-cluster up` [default: `CAIRN_CLUSTER`, else the server or cluster of
     /// this machine]. Its machines are tried in turn, with TLS. The cluster.json of a local cluster works too.
     #[arg(long, value_name = "DIR", global = true)]
     pub cluster: Option<PathBuf>,

@@ -251,7 +251,7 @@ impl Config {
             Area::Remotes => config.check_remotes(),
             Area::Targets => config.check_targets(),
         };
-        checked.map_err(ask_for_secret)?;
+        checked.map_err(name_direct_secret)?;
         Ok(config)
     }
 
@@ -413,7 +413,7 @@ fn from_fixed(values: &Values) -> Result<Config, ConfigError> {
 }
 
 /// Rewords the error about a missing file with a secret, because the store takes the secret itself.
-fn ask_for_secret(error: ConfigError) -> ConfigError {
+fn name_direct_secret(error: ConfigError) -> ConfigError {
     let ConfigError::Value { setting, reason } = &error else {
         return error;
     };

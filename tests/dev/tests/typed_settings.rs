@@ -70,7 +70,7 @@ fn mistakes_in_the_file_name_line_setting_value_and_remedy() {
         ),
         (
             "[engine]\nbudget_bytes = '64M'",
-            &["engine.budget_bytes", "64MiB", "'64M'"],
+            &["engine.budget_bytes", "MiB (1024 KiB) or MB", "'64M'"],
         ),
         (
             "[s3]\naddress = 9170",

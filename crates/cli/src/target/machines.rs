@@ -23,7 +23,7 @@ const META_PORT: u16 = 9102;
 /// Maximum length in bytes of a file in the cluster's directory.
 const FILE_LEN_MAX: u64 = 1024 * 1024;
 
-/// Returns the client for the directory of `cairn-cluster init`. Blocks.
+/// Returns the client for the directory of `cairn-cluster up`. Blocks.
 pub(super) fn of_directory(directory: &Path) -> Result<AdminClient> {
     let read = |name: &str| {
         let path = directory.join(name);
@@ -32,7 +32,7 @@ pub(super) fn of_directory(directory: &Path) -> Result<AdminClient> {
     };
     let members = read("members").with_context(|| {
         format!(
-            "{} is not a directory of `cairn-cluster init`",
+            "{} is not a directory of `cairn-cluster up`",
             directory.display()
         )
     })?;

@@ -88,7 +88,7 @@ fn manual_pages_and_completions_cover_the_subcommands() {
     let page = |name: &str| fs::read_to_string(scratch.path().join("man").join(name)).unwrap();
     assert_contains(&page("cairn.1"), &["healthcheck"]);
     assert_contains(&page("cairn-dev.1"), &["in\\-memory"]);
-    assert_contains(&page("cairn-admin-user-add.1"), &["tenant"]);
+    assert_contains(&page("cairn-admin-user-create.1"), &["tenant"]);
     for shell in ["bash", "zsh", "fish"] {
         assert_contains(
             &cairn(&scratch, &["completions", shell]).stdout,
