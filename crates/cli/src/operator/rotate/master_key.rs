@@ -151,6 +151,8 @@ fn needed_keys(status: &ClusterStatus, ids: &[KeyId]) -> Result<Vec<KeyId>> {
         let key = status.master_keys.iter().find(|key| key.id == *id);
         match (position, key.map(|key| (key.state, &key.note))) {
             (0, Some((MasterKeyState::Current, _))) | (1.., Some((MasterKeyState::Unused, _))) => {}
+            // The file was an outdated copy, whose key no process and no secret has any more.
+            (1.., None) => {}
             (_, Some((MasterKeyState::Needed, note))) => {
                 bail!("master key {id}: {}", note.trim_start_matches("keep it: "))
             }
@@ -221,4 +223,32 @@ fn lines(keys: &[MasterKey]) -> String {
         lines.push('\n');
     }
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_admin_api::status::example;
+
+    use super::*;
+
+    #[test]
+    fn key_that_only_an_outdated_copy_has_is_not_waited_for() {
+        let [current, dropped] = [(); 2].map(|()| MasterKey::generate().id());
+        let status = ClusterStatus {
+            master_keys: vec![MasterKeyStatus {
+                id: current,
+                secrets: 1,
+                state: MasterKeyState::Current,
+                note: String::new(),
+            }],
+            nodes: Vec::new(),
+            full_backup: None,
+            ..example()
+        };
+        assert_eq!(
+            needed_keys(&status, &[current, dropped]).unwrap(),
+            [current]
+        );
+        assert!(needed_keys(&status, &[dropped, current]).is_err());
+    }
 }
