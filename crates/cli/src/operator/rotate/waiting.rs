@@ -5,7 +5,7 @@ use std::{fmt, thread};
 
 use anyhow::{Result, bail};
 use cairn_admin_api::status::{ClusterStatus, NodeState, NodeStatus};
-use cairn_runtime::SystemClock;
+use cairn_runtime::{SharedClock, SystemClock};
 
 use crate::operator::report_line;
 use crate::operator::steps::POLL_INTERVAL;
@@ -15,7 +15,8 @@ const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Time limit that all waits of a command share.
 pub(super) struct Waiter {
-    /// End on the monotonic clock.
+    clock: SharedClock,
+    /// End on the monotonic time of `clock`.
     deadline: Option<Duration>,
 }
 
@@ -25,14 +26,15 @@ pub(super) struct TimedOut(String);
 
 impl Waiter {
     pub(super) fn new(timeout: Option<Duration>) -> Self {
-        Self {
-            deadline: timeout.map(|timeout| now() + timeout),
-        }
+        let clock = SystemClock::shared();
+        let deadline = timeout.map(|timeout| clock.monotonic() + timeout);
+        Self { clock, deadline }
     }
 
     /// Calls `check` until it succeeds. Its errors are shown as the reasons for the wait, so a wait outlasts
     /// restarts and elections. Fails only with [`TimedOut`].
     pub(super) fn until<T>(&self, mut check: impl FnMut() -> Result<T>) -> Result<T> {
+        let now = || self.clock.monotonic();
         let start = now();
         let mut shown = String::new();
         loop {
@@ -77,8 +79,4 @@ pub(super) fn require_up(
         }
         None => Ok(()),
     }
-}
-
-fn now() -> Duration {
-    SystemClock::shared().monotonic()
 }
