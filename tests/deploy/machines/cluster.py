@@ -159,7 +159,7 @@ class Cluster(MachineTest):
     def test_03_admin_commands_use_tls_and_try_the_machines_in_turn(self) -> None:
         admin = "CAIRN_CLUSTER=~/my-cluster cairn admin"
         with Capture() as capture:
-            user = self.operate(f"{admin} user add carol; {admin} activity --json >/dev/null")
+            user = self.operate(f"{admin} user create carol; {admin} activity --json >/dev/null")
         self.assertIn("carol", user)
         self.assertEqual(capture.ports_with(b"/admin/v1/"), set())
         self.assertLessEqual({9001, 9102, 9202}, capture.ports_with(b"cairn-admin"))
@@ -230,7 +230,9 @@ class Cluster(MachineTest):
             self.operate(replace)
             self.operate(*guide.commands("Renew a certificate", "certificates.md"))
 
-        self.assertEqual(self.copies("master.key"), {saved.removesuffix(old_key)})
+        # The first point of the backup still needs the old key.
+        self.assertTrue(saved.endswith(old_key) and saved != old_key)
+        self.assertEqual(self.copies("master.key"), {saved})
         [new_ca] = self.copies("meta/ca.crt") | self.copies("storage/ca.crt") | self.copies("gateway/ca.crt")
         self.assertNotIn(old_ca, new_ca)
         self.assertEqual([process_ids(machine) for machine in self.three], ids)
