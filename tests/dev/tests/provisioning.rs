@@ -287,7 +287,8 @@ fn dry_run_shows_each_change_with_the_objects_that_are_due_and_makes_none() {
     let before = store.buckets();
     let rules =
         "[{prefix: old/, days: 1, noncurrent_days: 1, keep_versions: 1}, {prefix: /tmp/, days: 1}]";
-    let text = format!("buckets: [{{name: photos, expiry: {rules}}}, new]");
+    let text =
+        format!("buckets: [{{name: photos, expiry: {rules}}}, {{name: new, policy: public}}]");
     let path = write(&options, "next.yaml", text);
     let dry_run = || store.server.admin(&["provision", "--dry-run", &path]);
 
@@ -307,7 +308,14 @@ fn dry_run_shows_each_change_with_the_objects_that_are_due_and_makes_none() {
             unmatched,
         ],
     );
-    assert_contains(&output.stderr, &["line 1", "you may mean \"tmp/\""]);
+    assert_contains(
+        &output.stderr,
+        &[
+            "line 1",
+            "you may mean \"tmp/\"",
+            "everybody upload and delete",
+        ],
+    );
     assert_eq!(store.buckets(), before);
 
     assert_contains(

@@ -132,6 +132,12 @@ pub(super) fn read(
                 .map(|one| fields.mistake(Some("policy"), one.to_string())),
         );
     }
+    // `cairn admin bucket public` opens only downloads, so the word may promise less than it gives here.
+    if matches!(spec.policy, Some(PolicySpec::Canned(CannedPolicy::Public))) {
+        let warning =
+            "public also lets everybody upload and delete: for reading only, write download";
+        warnings.push(fields.mistake(Some("policy"), warning.to_owned()));
+    }
     Ok(Declaration::Bucket(Box::new(spec)))
 }
 
