@@ -508,10 +508,11 @@ pub(crate) enum AdminCommand {
     ///
     /// Each user (`[[user]]` in TOML, an item of `users:` in YAML) has `id`, `access_key` and `secret_key`, and
     /// optionally `display_name`, `email` and `tenant`. Each bucket (`[[bucket]]`, or an item of `buckets:`) has
-    /// `name`, and optionally `owner`, `versioning`, `lock`, `policy`, `cors`, `tags` and `quota`. Each account
-    /// (`[[account]]`) has its number as `id`, the keys of its root, and optionally `name` and `email`. Each further key
-    /// (`[[key]]`) has `user`, `access_key` and `secret_key`, and optionally `name`, `expires` and `policy`. An entry with
-    /// `absent = true` is deleted. Applying the same file again changes nothing.
+    /// `name`, and optionally `owner`, `versioning`, `lock`, `policy`, `cors`, `tags`, `quota`, `expiry` and `website`.
+    /// Each account (`[[account]]`) has its number as `id`, the keys of its root, and optionally `name` and `email`. Each
+    /// further key (`[[key]]`) has `user`, `access_key` and `secret_key`, and optionally `name`, `expires` and `policy`.
+    /// Each `[[grant]]` gives a user access to a bucket or folder. An entry with `absent = true` is deleted. Applying the
+    /// same file again changes nothing.
     Provision {
         /// TOML or YAML file with the users and buckets.
         file: PathBuf,

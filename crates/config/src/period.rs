@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::values::{self, Parsed};
 
-const EXPECTED: &str = "a duration with a unit, such as \"10m\" (ms, s, m, h, d)";
+const EXPECTED: &str = "a duration with a unit, such as \"30d\" (ms, s, m for minutes, h, d)";
 
 /// Units in milliseconds, the largest first.
 const UNITS: [(u64, &str); 4] = [

@@ -377,12 +377,12 @@ fn named_text(name: &str, typed: &str) -> String {
 
 fn parse_fixed(setting: &Setting, typed: &str) -> Result<String, String> {
     let raw = RawValue::Text(typed.to_owned());
-    if let Some(doubt) = setting.doubt(&raw) {
-        return Err(doubt);
-    }
     let Some(value) = setting.read(&raw, &format!("{typed:?}"))? else {
         return Ok(String::new());
     };
+    if let Some(doubt) = setting.doubt(&raw) {
+        return Err(doubt);
+    }
     let mut sections = Table::new();
     setting.insert(&mut sections, value);
     let config: Config = sections.try_into().expect("`read` has checked the value");
@@ -486,6 +486,8 @@ mod tests {
         for (name, typed, expected) in [
             ("backup.retension", "30d", "did you mean backup.retention?"),
             (RETENTION, "30", "a duration with a unit"),
+            (RETENTION, "1M", "M may mean minutes"),
+            ("backup.full_interval", "1M", "not as months"),
             (RETENTION, "", "config unset"),
             ("backup.on_disks", "false", "configuration file"),
             ("s3.region", "eu-1", "configuration file"),

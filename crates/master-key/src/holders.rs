@@ -178,6 +178,8 @@ impl KeyHolders {
         let others = holders.filter(|holder| holder.keys.first() != Some(&id));
         let mut names: Vec<&str> = others.map(|holder| holder.name.as_str()).collect();
         names.sort_unstable();
+        // The roles of a machine share its name.
+        names.dedup();
         if names.len() > NAMED_MAX {
             names.truncate(NAMED_MAX);
             names.push("…");

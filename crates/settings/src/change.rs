@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
+use cairn_admin_api::units::Seconds;
 use cairn_admin_api::upgrade::require_format;
 use cairn_config::store_wide::{self, Area, RETENTION, Values, is_within, section_of};
 use cairn_config::{Config, ConfigError};
@@ -289,8 +290,9 @@ impl Keeper {
         let retention = backup_of(next)?.retention;
         (!old.place().is_empty() && retention < old.retention).then(|| {
             format!(
-                "{RETENTION} falls from {} to {retention}: the next backup deletes older points",
-                old.retention
+                "{RETENTION} falls from {} to {}: the next backup deletes older points",
+                Seconds(old.retention.get().as_secs()),
+                Seconds(retention.get().as_secs())
             )
         })
     }

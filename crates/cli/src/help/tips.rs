@@ -33,6 +33,7 @@ const HABITS: &[(&[&str], &str)] = &[
     (&["anonymous"], "admin bucket public"),
     (&["ilm"], "admin bucket expire"),
     (&["lifecycle"], "admin bucket expire"),
+    (&["apply"], "admin provision"),
     (&["stat"], "admin bucket show"),
     (&["bucket", "website"], "admin bucket publish"),
     (&["bucket", "lifecycle"], "admin bucket expire"),

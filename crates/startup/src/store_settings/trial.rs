@@ -135,6 +135,9 @@ async fn try_place(location: &Location) -> Result<String> {
             ErrorKind::ReadOnlyFilesystem => {
                 "; under systemd, add the directory to the unit's ReadWritePaths"
             }
+            ErrorKind::PermissionDenied if matches!(location, Location::Directory(_)) => {
+                "; give the directory to the server's user with `chown`, such as the user cairn of the service"
+            }
             _ => "",
         };
         anyhow!("cannot write to {place}: {error}{advice}")
