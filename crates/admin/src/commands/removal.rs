@@ -3,11 +3,16 @@
 //! A disk is marked as draining before its removal. The root group keeps that mark, so a removed disk that
 //! registers again takes no data until an operator cancels the drain.
 
+use std::time::Duration;
+
 use cairn_admin_api::ChangeError;
+use cairn_admin_api::status::ServerStatus;
 use cairn_admin_api::units::counted;
 use cairn_status::inspect::metadata::query::query_meta_nodes;
+use cairn_types::id::DiskId;
 use cairn_types::namespace::MaintenanceMutation;
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
 
 use super::Admin;
 use crate::manage::find::disks_of;
@@ -20,6 +25,9 @@ pub const REMOVE_DISK_PATH: &str = "/admin/v1/remove-disk";
 
 /// Path of the endpoint that takes a [`NodeRemovalCheck`] and returns a [`Removal`]. It changes nothing.
 pub const CHECK_NODE_PATH: &str = "/admin/v1/check-remove-node";
+
+/// Time for which a removal waits for a single server's list of directories.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Request to remove disks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,13 +81,33 @@ pub(crate) async fn remove_disks(
                 .await?;
         }
         tracing::info!(?disks, "removed disks");
-        removal.done = if layout.is_one_server() {
+        removal.done = if !wait_until_unlisted(admin, &disks).await {
+            format!(
+                "removed {subject}, but the server has not recorded that in its directories yet"
+            )
+        } else if layout.is_one_server() {
             format!("removed {subject}, also after a restart")
         } else {
             format!("removed {subject} from the cluster, also after a restart")
         };
     }
     Ok(removal)
+}
+
+/// Waits until a single server has recorded the removal in its directories. A restart before that would bring the
+/// disks back as draining. Returns false after a timeout.
+async fn wait_until_unlisted(admin: &Admin, disks: &[DiskId]) -> bool {
+    let Some(server) = &admin.monitor.inspector.server else {
+        return true;
+    };
+    let is_open = |status: &ServerStatus, disk: DiskId| {
+        status
+            .directory_of(disk)
+            .is_some_and(|directory| directory.is_present)
+    };
+    let mut changes = server.subscribe();
+    let unlisted = changes.wait_for(|status| !disks.iter().any(|disk| is_open(status, *disk)));
+    timeout(RECORD_TIMEOUT, unlisted).await.is_ok()
 }
 
 pub(crate) async fn check_node(

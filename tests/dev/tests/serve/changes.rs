@@ -7,7 +7,8 @@ use cairn_dev_tests::server::{Options, Server, binary, remove_server_variables};
 use cairn_dev_tests::tool;
 
 use super::{
-    TIMEOUT, has, serve, start_with_objects, unmount, wait_for_status, wait_until_safe, write,
+    TIMEOUT, has, serve, start_with_objects, status_now, unmount, wait_for_status, wait_until_safe,
+    write,
 };
 use crate::census::run;
 
@@ -143,9 +144,7 @@ fn one_of_four_disks_is_given_up() {
         "{}",
         server.log_tail()
     );
-    wait_for_status(&server, |status| {
-        status["server"]["directories"][3].is_null()
-    });
+    assert!(status_now(&server)["server"]["directories"][3].is_null());
     wait_until_safe(&server, 1);
     server.kill();
 
