@@ -150,9 +150,9 @@ fn needed_keys(status: &ClusterStatus, ids: &[KeyId]) -> Result<Vec<KeyId>> {
     for (position, id) in ids.iter().enumerate() {
         let key = status.master_keys.iter().find(|key| key.id == *id);
         match (position, key.map(|key| (key.state, &key.note))) {
-            (0, Some((MasterKeyState::Current, _))) | (1.., Some((MasterKeyState::Unused, _))) => {}
-            // The file was an outdated copy, whose key no process and no secret has any more.
-            (1.., None) => {}
+            // A later key without a state is from an outdated copy of the file: no process and no secret has it.
+            (0, Some((MasterKeyState::Current, _)))
+            | (1.., None | Some((MasterKeyState::Unused, _))) => {}
             (_, Some((MasterKeyState::Needed, note))) => {
                 bail!("master key {id}: {}", note.trim_start_matches("keep it: "))
             }
