@@ -16,6 +16,7 @@ use cairn_types::id::{BlobId, GroupId, PlacementGroupId};
 use cairn_types::time::Timestamp;
 use futures::future::{BoxFuture, try_join_all};
 
+use crate::given_up::GivenUp;
 use crate::presence::BlobSurvey;
 use crate::reports::GroupCensus;
 use crate::survey::Surveyor;
@@ -31,13 +32,16 @@ const MAX_SELECTED_BLOBS: usize = 4 * MAX_LISTED_BLOBS;
 /// Maximum number of requests, of a second each, in which the members build their digests.
 const MAX_BUILD_REQUESTS: usize = 3600;
 
-/// Result of comparing a placement group. Each referenced blob is in one of `whole`, `degraded` and `rows`.
+/// Result of comparing a placement group. Each referenced blob is in one of `whole`, `degraded`, `given_up` and
+/// `rows`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Comparison {
     /// Blobs that have all their shards on their members.
     pub whole: Digest,
     /// Blobs that were committed without some shards.
     pub degraded: Vec<BlobSurvey>,
+    /// Like `degraded`, but unreadable and given up.
+    pub given_up: Vec<BlobSurvey>,
     /// Blobs outside `rows` that have a live shard, but had no reference. Their write may still be committed.
     pub strays: BTreeSet<BlobId>,
     /// Ids that must be scanned.
@@ -86,6 +90,7 @@ impl Comparison {
         for blob in &self.degraded {
             tally.add_blob(blob);
         }
+        tally.add_given_up(&self.given_up);
     }
 }
 
@@ -148,6 +153,7 @@ impl Surveyor {
                 degraded.extend(self.blobs.entries(data, &one.expected.degraded).await?);
             }
             result.degraded = self.survey(layout, degraded).await?;
+            result.given_up = GivenUp::take_from(&mut result.degraded, self.blobs.meta()).await?;
             Ok(result)
         })
     }

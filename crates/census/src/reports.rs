@@ -43,6 +43,11 @@ pub struct Census {
     pub missing_shards: u64,
     /// Length of the missing shards in bytes.
     pub missing_bytes: u64,
+    /// Lost blobs that an operator has given up. Their versions count as whole.
+    pub given_up_blobs: u64,
+    /// Number of the damaged cells of those blobs, by the id of their disk.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub given_up_cells: BTreeMap<String, u64>,
     /// Start of the count, in milliseconds since 1970.
     pub started_ms: u64,
     /// End of the count, in milliseconds since 1970.

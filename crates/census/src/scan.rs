@@ -12,6 +12,7 @@ use cairn_types::namespace::data::BlobEntry;
 use futures::future::BoxFuture;
 use futures::future::try_join_all;
 
+use crate::given_up::GivenUp;
 use crate::listing::Window;
 use crate::presence::BlobSurvey;
 use crate::survey::{Surveyor, survey_of};
@@ -25,8 +26,10 @@ const WINDOW_LEN: usize = 8000;
 /// Result of a scan for one range of blob ids. All lists may be empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Page {
-    /// Referenced blobs in the order of their ids; fewer than 2,000.
+    /// Referenced blobs in the order of their ids, except for `given_up`; fewer than 2,000.
     pub blobs: Vec<BlobSurvey>,
+    /// Unreadable blobs that an operator has given up.
+    pub given_up: Vec<BlobSurvey>,
     /// Live shards on members and sources whose blob had no reference when the metadata was read. Their
     /// write may still be committed.
     pub unreferenced: Vec<(DiskId, ShardSummary)>,
@@ -152,6 +155,7 @@ impl GroupScan {
             self.references = Some(references);
             let mut page = self.take_surplus(group, &blobs, last);
             page.blobs = self.confirm(blobs).await?;
+            page.given_up = GivenUp::take_from(&mut page.blobs, self.surveyor.blobs.meta()).await?;
             self.position = (last < self.last).then(|| BlobId::from_bits(last.get() + 1));
             Ok(Some(page))
         })

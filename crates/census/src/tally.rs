@@ -10,7 +10,7 @@ use cairn_types::namespace::root::{BucketEntry, BucketState};
 use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::presence::BlobSurvey;
+use crate::presence::{BlobSurvey, Presence, ShardSurvey};
 use crate::reports::{BucketCensus, Census, Counts, GroupCensus, RoundedGroups};
 use crate::scan::Page;
 
@@ -39,6 +39,12 @@ pub struct Tally {
     /// References to short blobs beyond the first of each blob.
     #[serde(default)]
     short_sharers: u64,
+    /// Lost blobs that an operator has given up, and that count nowhere else.
+    #[serde(default)]
+    given_up_blobs: u64,
+    /// See `Census::given_up_cells`.
+    #[serde(default)]
+    given_up_cells: BTreeMap<String, u64>,
     is_approximate: bool,
 }
 
@@ -102,6 +108,8 @@ impl Tally {
             missing_shards: 0,
             missing_bytes: 0,
             short_sharers: 0,
+            given_up_blobs: 0,
+            given_up_cells: BTreeMap::new(),
             is_approximate: false,
         }
     }
@@ -111,6 +119,7 @@ impl Tally {
         for blob in &page.blobs {
             self.add_blob(blob);
         }
+        self.add_given_up(&page.given_up);
     }
 
     /// Adds a tally of other blobs. The start time and the epoch stay those of `self`.
@@ -127,6 +136,10 @@ impl Tally {
         self.missing_shards += other.missing_shards;
         self.missing_bytes += other.missing_bytes;
         self.short_sharers += other.short_sharers;
+        self.given_up_blobs += other.given_up_blobs;
+        for (disk, cells) in other.given_up_cells {
+            *self.given_up_cells.entry(disk).or_default() += cells;
+        }
         self.is_approximate |= other.is_approximate;
     }
 
@@ -159,6 +172,7 @@ impl Tally {
             buckets: self.buckets.clone(),
             split: BTreeMap::new(),
             placement_groups: exact.map(|one| (one.group, *one)).collect(),
+            given_up_cells: self.given_up_cells.clone(),
             ..*self
         };
         rest.split.extend(split.clone().take(MAX_SAVED_EXACTLY));
@@ -208,12 +222,24 @@ impl Tally {
             is_approximate: self.is_approximate,
             missing_shards: self.missing_shards,
             missing_bytes: self.missing_bytes,
+            given_up_blobs: self.given_up_blobs,
+            given_up_cells: self.given_up_cells,
             started_ms: self.started_ms,
             finished_ms: finished.as_millis(),
             topology_epoch: self.topology_epoch,
             buckets,
             placement_groups: self.placement_groups.into_values().collect(),
             ..Census::default()
+        }
+    }
+
+    pub(crate) fn add_given_up(&mut self, blobs: &[BlobSurvey]) {
+        self.given_up_blobs += blobs.len() as u64;
+        let shards = blobs.iter().flat_map(|blob| &blob.shards);
+        for (disk, presence) in shards.flat_map(ShardSurvey::holders) {
+            if let Presence::Damaged(stripes) = presence {
+                *self.given_up_cells.entry(disk.to_string()).or_default() += stripes.len() as u64;
+            }
         }
     }
 

@@ -31,6 +31,11 @@ impl Blobs {
         Self { meta }
     }
 
+    /// Returns the client through which the requests are sent.
+    pub const fn meta(&self) -> &MetaClient {
+        &self.meta
+    }
+
     /// Condemns the blobs in `blobs` that no version or part refers to, and returns them. All of `blobs` must
     /// belong to `group`. The group refuses to commit condemned blobs, so their shards may be removed. Replaced
     /// blobs are left out until they are forgotten, because a backup may need them.

@@ -157,7 +157,7 @@ fn too_few_disks() -> Obstacle {
         reason: "too few disks are left to rebuild the others".to_owned(),
         advice:
             "bring back the missing and failed disks, and do not wipe any; if they are lost for \
-                 good, delete the objects that `cairn admin fsck` lists"
+                 good, delete or give up the objects that `cairn admin fsck` lists"
                 .to_owned(),
     }
 }

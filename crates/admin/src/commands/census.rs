@@ -5,6 +5,7 @@
 
 pub mod affected;
 mod cursor;
+pub mod giving_up;
 pub mod outlook;
 pub mod strays;
 
@@ -197,6 +198,8 @@ impl Work for Count<'_> {
         for mut page in next_pages(&mut self.scans).await? {
             if let Some(bucket) = self.bucket {
                 page.blobs.retain(|blob| blob.entry.bucket == bucket.bucket);
+                page.given_up
+                    .retain(|blob| blob.entry.bucket == bucket.bucket);
             }
             for blob in &mut page.blobs {
                 blob.assume_lost(self.lost_disks);

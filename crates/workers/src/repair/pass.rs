@@ -142,8 +142,8 @@ async fn work_on(
         backlog: Some(scan.backlog),
         obstacle: (has_moves && scan.has_unreadable_blobs).then(|| Obstacle {
             reason: "a move cannot finish, because objects are unreadable".to_owned(),
-            advice: "bring back the disks that are down; if they are lost for good, delete the objects that \
-                     `cairn admin fsck` lists"
+            advice: "bring back the disks that are down; if they are lost for good, delete or give up the objects \
+                     that `cairn admin fsck` lists"
                 .to_owned(),
         }).or(backup_obstacle),
         error: scan.error,

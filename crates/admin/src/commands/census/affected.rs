@@ -42,6 +42,9 @@ pub struct AffectedBlob {
     pub lost_shards: usize,
     /// Whether enough shards are left to read the blob.
     pub is_readable: bool,
+    /// Whether an operator has given up the unreadable blob.
+    #[serde(default)]
+    pub is_given_up: bool,
     /// Shards that are not whole.
     pub shards: Vec<MissingShard>,
 }
@@ -83,7 +86,9 @@ impl Namer {
 
     /// Lists the short blobs of a page, once for each of their versions, up to the limit.
     pub(super) async fn add(&mut self, layout: &Layout, page: &Page) -> Result<(), QueryError> {
-        for blob in &page.blobs {
+        let counted = page.blobs.iter().map(|blob| (blob, false));
+        let given_up = page.given_up.iter().map(|blob| (blob, true));
+        for (blob, is_given_up) in Vec::from_iter(counted.chain(given_up)) {
             if self.listed.len() >= self.limit || blob.lost() == 0 {
                 continue;
             }
@@ -124,6 +129,7 @@ impl Namer {
                     blob: entry.extent.blob.to_string(),
                     lost_shards: blob.lost(),
                     is_readable: blob.is_readable(),
+                    is_given_up,
                     shards: missing_shards(layout, blob),
                 });
             }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cairn_admin_api::status::{
-    CensusStatus, ClusterStatus, DiskStatus, Finding, FindingKind, RepairStatus,
+    CensusStatus, ClusterStatus, DiskStatus, Finding, FindingKind, RepairStatus, Subject,
 };
 use cairn_admin_api::units::counted;
 use cairn_census::conversion::{self, Conversion, Conversions, Journal};
@@ -79,6 +79,9 @@ pub(crate) fn add(status: &mut ClusterStatus, layout: &Layout, records: Records,
         status.hints.extend(conversion::offer(layout, census));
     }
     status.conversions = records.conversions;
+    if let Some(census) = &records.census {
+        excuse_given_up_cells(status, census);
+    }
     let is_behind = predates_dead_disk(layout, records.census.as_ref());
     let has_losses = has_known_losses(status);
     let census = records.census.map(|census| CensusStatus {
@@ -119,6 +122,20 @@ pub(crate) fn check_age(status: &ClusterStatus, uptime: Duration) -> Option<Find
         let finding = FindingKind::CensusMissing.about_store(cause);
         finding.cure_with("count now", "cairn admin census")
     })
+}
+
+/// Withdraws the damage of each disk whose damaged cells all belong to blobs that an operator has given up.
+fn excuse_given_up_cells(status: &mut ClusterStatus, census: &Census) {
+    for disk in &mut status.disks {
+        let given_up = census.given_up_cells.get(&disk.disk.to_string());
+        if given_up.is_some_and(|cells| disk.damaged_cells <= *cells) {
+            disk.damaged_cells = 0;
+            let subject = Subject::from(disk.disk);
+            status.findings.retain(|finding| {
+                finding.kind != FindingKind::DamagedCells || finding.subject != subject
+            });
+        }
+    }
 }
 
 fn has_problems(status: &ClusterStatus) -> bool {
@@ -218,7 +235,7 @@ fn check_census(census: &CensusStatus, repair: &RepairStatus) -> Vec<Finding> {
         let cause = format!("the last census found {unreadable} that cannot be read");
         findings.push(FindingKind::UnreadableVersions.about_store(cause).cure_with(
             "bring back the missing and failed disks, and wipe none; if they are lost for good, list the objects to \
-             restore or delete",
+             restore, delete or give up",
             "cairn admin fsck",
         ));
     }
