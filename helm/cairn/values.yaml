@@ -195,6 +195,8 @@ backup: {}
 #  fullInterval: 1d
 #  retention: 3d
 #  verifyPeriod: 30d
+#  # Numbers of days, weeks and months for which the first backup of each stays.
+#  keep: daily:14,weekly:8,monthly:12
 #  # Backup from which a new installation starts instead of empty: latest, or a number or time of `cairn restore --list`.
 #  # It needs the old master key in masterKey.existingSecret. A store that exists ignores it, so it may stay.
 #  restorePoint: latest

@@ -2,12 +2,16 @@
 //! leader, because only metadata nodes can reach the backup's place.
 
 mod points;
+mod pruning;
 
 use serde::{Deserialize, Serialize};
 
 use crate::partial_restore::{ListRequest, StepRequest};
 
 pub use points::{POINTS_PATH, PointList, PointSummary, PointsRequest};
+pub use pruning::{
+    PRUNE_PATH, PruneOrder, PruneRequest, PruneReview, PrunedPoint, REVIEW_PRUNING_PATH,
+};
 
 /// Reason why a leader without a destination refuses a call.
 pub const NO_DESTINATION: &str =
@@ -27,6 +31,10 @@ pub enum BackupCall {
     },
     /// Returns a [`PointList`].
     Points(PointsRequest),
+    /// Returns a [`PruneReview`].
+    ReviewPruning(PruneRequest),
+    /// Stores an order to delete points. Returns `()`.
+    Prune(PruneOrder),
     /// Returns a [`crate::partial_restore::Listing`].
     Browse(ListRequest),
     /// Returns a [`crate::partial_restore::Step`].

@@ -5,6 +5,7 @@
 
 mod advice;
 mod alerts;
+mod backup_space;
 mod disks;
 mod feeds;
 mod finding;
@@ -31,6 +32,7 @@ use super::json;
 pub use advice::{Advice, Rank, sentence};
 pub use alerts::{AlertsStatus, ChannelStatus};
 pub use alerts::{AlertsView, Edition};
+pub use backup_space::BackupSpace;
 pub use disks::{DeviceStatus, DiskStateName, DiskStatus, PoolStatus, ServiceState, Sharing};
 pub use feeds::{ConsumerStatus, FeedsSummary};
 pub use finding::{Finding, FindingKind};

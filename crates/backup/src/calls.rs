@@ -1,6 +1,7 @@
 //! Serves the requests that the admin API of any process sends to the leader of the root group.
 
 mod points;
+mod pruning;
 
 use bytes::Bytes;
 use cairn_admin_api::ChangeError;
@@ -22,6 +23,8 @@ pub(crate) async fn serve(schedule: &Schedule, call: BackupCall) -> Bytes {
         BackupCall::Browse(request) => encode(&schedule.partial.list(site, request).await),
         BackupCall::RestoreStep(request) => encode(&schedule.partial.step(site, *request).await),
         BackupCall::Points(request) => encode(&points::list(site, request).await),
+        BackupCall::ReviewPruning(request) => encode(&pruning::review(schedule, request).await),
+        BackupCall::Prune(order) => encode(&pruning::order(schedule, order).await),
     }
 }
 

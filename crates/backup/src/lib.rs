@@ -16,7 +16,7 @@
 //! - `service` adds the backup's state to a metadata node's status, and passes requests to `calls`.
 //! - `calls` serves the admin API's requests about the backup, on the leader of the root group.
 //! - `partial` lists the contents of a point, and restores a part of it into the running store.
-//! - `retention` deletes old points, and the files that only they need.
+//! - `retention` decides how long points stay, and deletes them with the files that only they need.
 //! - `verification` reads the newest point back, a share each day or all of it on request.
 //! - `histories` keeps a store and its copies from overwriting each other in a shared backup or
 //!   cold tier.

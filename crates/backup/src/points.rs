@@ -20,7 +20,7 @@ mod stored;
 mod tests;
 
 pub(crate) use last_point::LastPoint;
-pub(crate) use list::{Histories, lacking_imports};
+pub(crate) use list::{Histories, lacking_given_up, lacking_imports};
 pub use list::{PointListing, has_other_server, list};
 pub(crate) use load::OpenPoint;
 pub(crate) use read::PointReader;

@@ -1,7 +1,7 @@
 //! Schedule of the backup of everything. It runs in each process with metadata, and works while that process leads the
 //! root group.
 //!
-//! `run` makes a point, and has `verification` read it back and `retention` delete the old ones. Only `lookout` reports
+//! `run` makes a point, and has `verification` read it back and `clean_up` delete the old ones. Only `lookout` reports
 //! what can be restored, and only from the files that it has found in the place. `agenda` passes unfinished work to the
 //! next leader.
 //!
@@ -10,6 +10,7 @@
 //! A late deletion hits a file that is gone anyway, because the successor first finishes an interrupted clean-up.
 
 mod agenda;
+mod clean_up;
 mod local;
 mod lookout;
 mod parts;
@@ -29,8 +30,10 @@ use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::{Backoff, Mutex, Tasks, millis, polling};
 use cairn_types::namespace::BLOB_LEASE_VERSION;
 
+pub use crate::archive::point::KeptPeriods;
 use crate::histories::SharedPlaces;
 use crate::partial::PartialRestores;
+pub use crate::retention::Retention;
 use crate::verification::{Share, Verification};
 use agenda::Agenda;
 pub use local::{LocalMetadata, LocalNode};
@@ -66,6 +69,8 @@ pub(crate) struct Schedule {
     settings: ScheduleSettings,
     agenda: Agenda,
     may_delete: DeletionCheck,
+    /// Time of the last expiry that has included overdue points, in milliseconds since 1970.
+    overdue_taken_ms: Mutex<Option<u64>>,
 }
 
 impl Schedule {
@@ -99,6 +104,7 @@ impl Schedule {
             places: places.clone(),
             settings,
             may_delete,
+            overdue_taken_ms: Mutex::default(),
         })
     }
 
@@ -173,7 +179,8 @@ impl Schedule {
         let mut state = FullBackup {
             location: site.store.location(),
             interval_ms: millis(self.settings.interval),
-            retention_ms: Some(millis(self.settings.retention)),
+            retention_ms: Some(self.settings.retention.all_ms),
+            keep: self.settings.retention.describe_periods(),
             ..FullBackup::default()
         };
         // A node of an earlier release would neither keep the blobs of a running backup, nor continue it.
@@ -208,8 +215,14 @@ impl Schedule {
             NoGroups,
             DiskNeed::None,
         );
+        Box::pin(self.measure_place()).await;
         loop {
             let mut run = job.due().await;
+            if self.site.state().is_pruning {
+                Box::pin(self.prune()).await;
+                // A backup that has failed may fit now.
+                not_before = Duration::ZERO;
+            }
             let state = self.site.state();
             if state.is_unreachable {
                 // A backup that has failed for this reason is repeated as soon as the place is back.
@@ -224,7 +237,10 @@ impl Schedule {
                 }
                 next_read = Duration::ZERO;
             } else if state.restorable_ms.is_some() && self.site.clock.monotonic() >= next_read {
-                let gives_way = || self.has_work(&self.site.state(), not_before);
+                let gives_way = || {
+                    let state = self.site.state();
+                    state.is_pruning || self.has_work(&state, not_before)
+                };
                 let share = Box::pin(self.verification().read_share(gives_way)).await;
                 let pause = if share == Share::Failed {
                     read_backoff.next_delay()
@@ -269,6 +285,7 @@ impl Schedule {
     async fn serve(&self, state: &FullBackup) -> bool {
         let result = Box::pin(self.back_up(state)).await;
         scratch::remove_all(&self.site.local).await;
+        let is_full = result.as_ref().is_err_and(run::is_lack_of_space);
         let error = result.err().map(|error| format!("{error:#}"));
         let has_succeeded = error.is_none();
         if let Some(error) = &error {
@@ -285,6 +302,7 @@ impl Schedule {
         self.site.update(|backup| {
             backup.served_ms = state.requested_ms;
             backup.error = error;
+            backup.is_full = is_full;
             Progress::clear(backup);
         });
         has_succeeded

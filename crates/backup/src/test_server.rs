@@ -17,7 +17,7 @@ use cairn_keys::{Keys, KeysConfig};
 use cairn_meta::{Meta, MetaConfig};
 use cairn_policy::{CanonicalId, Credential, Identity, SecretKey};
 use cairn_rpc::in_process::{Services, in_process};
-use cairn_runtime::{CpuPool, Metrics, SystemClock, Tasks};
+use cairn_runtime::{CpuPool, Metrics, SystemClock, Tasks, millis};
 use cairn_storage::Storage;
 use cairn_testkit::cluster::{create_bucket, gateway};
 use cairn_testkit::storage_node::StorageSetup;
@@ -29,7 +29,9 @@ use cairn_types::namespace::data::WriteCondition;
 use crate::histories::{BackupContents, PlaceSettings, SharedPlaces};
 use crate::places::Location;
 use crate::points::SourceStore;
-use crate::schedule::{LocalMetadata, LocalNode, Schedule, ScheduleParts, ScheduleSettings};
+use crate::schedule::{
+    LocalMetadata, LocalNode, Retention, Schedule, ScheduleParts, ScheduleSettings,
+};
 use crate::service::BackupService;
 
 /// Period that does not end within a test.
@@ -146,7 +148,11 @@ impl TestServer {
         let places = self.places(place);
         let settings = ScheduleSettings {
             interval: LONG_INTERVAL,
-            retention: LONG_INTERVAL,
+            retention: Retention {
+                all_ms: millis(LONG_INTERVAL),
+                ..Retention::default()
+            },
+            capacity_bytes: None,
             verify_period: LONG_INTERVAL,
             is_named_by_url: false,
         };

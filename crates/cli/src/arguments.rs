@@ -315,7 +315,7 @@ pub(crate) enum AdminCommand {
     /// List damaged objects and leftover shards.
     ///
     /// A shard is the part of an object that is on one disk. Lists the versions that lack shards, and the shards
-    /// that belong to no version. Changes nothing. Exits with 2 if shards are missing.
+    /// that belong to no version. Changes nothing without --give-up. Exits with 2 if shards are missing.
     Fsck(operator::census::FsckArguments),
     /// Show what the loss of disks, nodes or zones would do.
     ///

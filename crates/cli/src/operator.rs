@@ -10,6 +10,7 @@ pub(crate) mod census;
 pub(crate) mod clock;
 pub(crate) mod collector;
 pub(crate) mod config;
+mod consent;
 pub(crate) mod controls;
 pub(crate) mod convert;
 pub(crate) mod disks;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::alerts::SecretText;
 use crate::remote_bucket::{DEFAULT_REGION, invalid};
-use crate::{Config, ConfigError, Period, RemoteBucket, values};
+use crate::{Config, ConfigError, Keep, Period, RemoteBucket, values};
 
 /// The section `[backup]`: where and how often the store is copied.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -32,8 +32,12 @@ pub struct BackupSection {
     /// Time within which each file of the newest backup of everything is read back; 0 for only on request.
     /// `Config::backup_verify_period` has the value that applies.
     pub verify_period: Period,
-    /// Age at which a snapshot is deleted, if a newer one is verified.
+    /// Time for which each backup of everything stays, and each snapshot that is not the newest verified one.
     pub retention: Period,
+    /// Backups of everything that stay for longer.
+    pub keep: Keep,
+    /// Size that the backups of everything may reach, for the forecast of a full place; 0 if it is unknown.
+    pub capacity_bytes: u64,
     /// Size of the old copies that are kept for the backup, above which conversions and transitions wait.
     pub max_held_bytes: u64,
     /// URL of the S3 server.
@@ -84,6 +88,8 @@ impl Default for BackupSection {
             full_interval: Period::from_secs(86_400),
             verify_period: Period::from_secs(30 * 86_400),
             retention: Period::from_secs(3 * 86_400),
+            keep: Keep::default(),
+            capacity_bytes: 0,
             max_held_bytes: 10 << 30,
             endpoint: String::new(),
             region: DEFAULT_REGION.to_owned(),

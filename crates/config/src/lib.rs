@@ -22,6 +22,7 @@
 //! - `named` handles sections that the operator names, such as `[tiers.NAME]`.
 //! - `values` parses single values, such as booleans, sizes and addresses.
 //! - `period` parses durations that need a unit.
+//! - `keep` parses the numbers of daily, weekly and monthly backups.
 //! - `prefix` warns of prefixes of keys that were probably meant as paths or patterns.
 //! - `limits` checks that settings are within their ranges and consistent with each other.
 //! - `mode` applies the mode of the process to the settings.
@@ -75,6 +76,7 @@ pub mod file_edit;
 mod frontend;
 mod iam;
 pub mod installed;
+mod keep;
 mod keys;
 mod lifecycle;
 mod limits;
@@ -122,6 +124,7 @@ use federation::OutboundSection;
 pub use federation::{LdapSection, OidcSection};
 pub use frontend::S3Section;
 use iam::IamSection;
+pub use keep::Keep;
 pub use keys::{RootCredentials, RootKeys};
 use lifecycle::LifecycleSection;
 pub use load::ConfigError;

@@ -180,6 +180,11 @@ impl Setting {
         matches!(self.kind, Kind::Texts)
     }
 
+    /// Whether the value is a number of bytes.
+    pub(super) const fn is_size(&self) -> bool {
+        matches!(self.kind, Kind::Size)
+    }
+
     /// Returns the name of the setting's environment variable.
     pub(super) fn variable(&self) -> String {
         format!("CAIRN_{}_{}", self.section, self.key).to_ascii_uppercase()

@@ -24,6 +24,9 @@ pub const HIDDEN: &str = "***";
 /// Name of the setting whose default could delete backups.
 pub const RETENTION: &str = "backup.retention";
 
+/// Name of the setting that keeps backups by day, week and month.
+pub const KEEP: &str = "backup.keep";
+
 /// Maximum length of a value in bytes.
 const VALUE_LEN_MAX: usize = 4096;
 
@@ -137,8 +140,14 @@ pub fn shown<'a>(name: &str, value: &'a str) -> &'a str {
 
 /// Whether a setting describes the backup's place or its keys, and not the schedule.
 pub fn is_of_backup_place(name: &str) -> bool {
-    Area::Backup.has(name)
-        && ![RETENTION, "backup.full_interval", "backup.verify_period"].contains(&name)
+    let of_schedule = [
+        RETENTION,
+        KEEP,
+        "backup.capacity_bytes",
+        "backup.full_interval",
+        "backup.verify_period",
+    ];
+    Area::Backup.has(name) && !of_schedule.contains(&name)
 }
 
 /// Returns the defaults of the store-wide settings with fixed names.
@@ -303,6 +312,8 @@ impl BackupSection {
         if !self.url.is_empty() {
             return Self {
                 retention: stored.retention,
+                keep: stored.keep,
+                capacity_bytes: stored.capacity_bytes,
                 full_interval: stored.full_interval,
                 verify_period: stored.verify_period,
                 ..self.clone()
@@ -397,10 +408,10 @@ fn from_fixed(values: &Values) -> Result<Config, ConfigError> {
         let Some(text) = values.get(&setting.name) else {
             continue;
         };
-        let value = if setting.is_list() {
-            Value::from(values::list(text))
-        } else {
-            Value::from(text.as_str())
+        let value = match text.parse::<i64>() {
+            Ok(bytes) if setting.is_size() => Value::from(bytes),
+            _ if setting.is_list() => Value::from(values::list(text)),
+            _ => Value::from(text.as_str()),
         };
         setting.insert(&mut sections, value);
     }
@@ -551,8 +562,9 @@ mod tests {
     #[test]
     fn url_keeps_its_place_and_takes_the_stored_retention() {
         let config = load("[backup]\nurl = '/old'", &[]).unwrap();
-        let values = parsed(&[("backup.destination", "/new"), (RETENTION, "9d")]);
+        let values = parsed(&[("backup.destination", "/new"), (RETENTION, "9d"), (KEEP, "weekly:4"), ("backup.capacity_bytes", "1KiB")]);
         let backup = config.with_area(Area::Backup, &values).unwrap().backup;
+        assert_eq!((backup.keep.weekly, backup.capacity_bytes), (4, 1024));
         assert_eq!(backup.place(), "/old");
         assert_eq!(backup.retention.to_string(), "9d");
     }

@@ -115,6 +115,16 @@ impl Error {
         }
     }
 
+    /// Whether the server has no room for a write, because of a quota or because its disks are full.
+    pub(crate) fn is_lack_of_space(&self) -> bool {
+        self.rejection().is_some_and(|rejection| {
+            let codes = ["QuotaExceeded", "XMinioAdminBucketQuotaExceeded"];
+            codes.contains(&rejection.code.as_str())
+                || rejection.status() == StatusCode::INSUFFICIENT_STORAGE
+                || rejection.response.header("x-cairn-reason") == Some("storage-disk-full")
+        })
+    }
+
     /// Whether the object or the upload does not exist. For HEAD, the bucket may be missing too.
     pub(crate) fn is_not_found(&self) -> bool {
         self.rejection().is_some_and(|rejection| {
@@ -142,6 +152,7 @@ impl From<Error> for io::Error {
         match error.cause {
             Cause::Io(cause) | Cause::Credentials(cause) => cause,
             _ if error.is_not_found() => Self::new(io::ErrorKind::NotFound, error),
+            _ if error.is_lack_of_space() => Self::new(io::ErrorKind::StorageFull, error),
             _ => Self::other(error),
         }
     }

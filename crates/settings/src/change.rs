@@ -286,12 +286,21 @@ impl Keeper {
             Some(self.config.with_area(Area::Backup, &values).ok()?.backup)
         };
         let old = backup_of(record)?;
-        let retention = backup_of(next)?.retention;
-        (!old.place().is_empty() && retention < old.retention).then(|| {
-            format!(
-                "{RETENTION} falls from {} to {retention}: the next backup deletes older points",
-                old.retention
-            )
+        let new = backup_of(next)?;
+        let is_shorter = new.retention < old.retention;
+        if !old.url.is_empty() && !self.is_alone() {
+            return is_shorter.then(|| {
+                format!(
+                    "{RETENTION} falls from {} to {}: the next backup deletes older snapshots",
+                    old.retention, new.retention
+                )
+            });
+        }
+        let is_lower = is_shorter || new.keep.is_lower_than(old.keep);
+        (is_lower && !old.place().is_empty()).then(|| {
+            "existing backups keep their longer retention, unless the place is full: `cairn admin backup prune \
+             --shorten` shows what the new one would delete"
+                .to_owned()
         })
     }
 }

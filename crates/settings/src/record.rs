@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_config::store_wide::{Area, RETENTION, Values, section_of};
+use cairn_config::store_wide::{Area, KEEP, RETENTION, Values, section_of};
 use cairn_config::{Config, Period};
 use serde::{Deserialize, Serialize};
 
@@ -103,7 +103,9 @@ impl Record {
             values.retain(|name, _| section_of(name) == section);
             if base.with_area(area, &values).is_err() {
                 self.entries.retain(|name, entry| {
-                    entry.is_pinned || name == RETENTION || section_of(name) != section
+                    entry.is_pinned
+                        || [RETENTION, KEEP].contains(&name.as_str())
+                        || section_of(name) != section
                 });
             }
         }

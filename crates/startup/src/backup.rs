@@ -7,11 +7,13 @@ use anyhow::{Result, ensure};
 use cairn_backup::histories::BackupContents;
 use cairn_backup::metadata::MetadataBackup;
 use cairn_backup::points::SourceStore;
-use cairn_backup::schedule::{LocalMetadata, ScheduleParts, ScheduleSettings};
+use cairn_backup::schedule::{
+    KeptPeriods, LocalMetadata, Retention, ScheduleParts, ScheduleSettings,
+};
 use cairn_backup::service::BackupService;
 use cairn_config::Config;
 use cairn_engine::Engine;
-use cairn_runtime::Tasks;
+use cairn_runtime::{Tasks, millis};
 use cairn_settings::Keeper;
 use cairn_types::mode::Mode;
 
@@ -64,7 +66,15 @@ impl BackupParts {
         let clients = &self.services.clients;
         let settings = ScheduleSettings {
             interval: section.full_interval.get(),
-            retention: section.retention.get(),
+            retention: Retention {
+                all_ms: millis(section.retention.get()),
+                periods: KeptPeriods {
+                    daily: section.keep.daily,
+                    weekly: section.keep.weekly,
+                    monthly: section.keep.monthly,
+                },
+            },
+            capacity_bytes: Some(section.capacity_bytes).filter(|bytes| *bytes > 0),
             verify_period: config.backup_verify_period(),
             is_named_by_url: !section.url.is_empty(),
         };

@@ -102,7 +102,7 @@ settings:
 {{- /* Not `backup`, which values with settings.backup.url may have among their extraVolumes. */ -}}
 {{- $remote := include "cairn.s3Server" (list "backup-keys" .) | fromYaml -}}
 {{- $settings := $remote.settings | default dict -}}
-{{- range $key, $value := pick . "destination" "fullInterval" "retention" "verifyPeriod" "restorePoint" -}}
+{{- range $key, $value := pick . "destination" "fullInterval" "retention" "keep" "verifyPeriod" "restorePoint" -}}
   {{- $_ := set $settings (snakecase $key) $value -}}
 {{- end -}}
 {{- if .existingClaim }}{{ $_ := set $settings "destination" (include "cairn.backupPath" .) }}{{ end -}}

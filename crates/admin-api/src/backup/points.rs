@@ -53,6 +53,8 @@ pub struct PointSummary {
     pub can_browse: bool,
     /// Time until which Object Lock protects the point; `None` if it does not.
     pub locked_until_ms: Option<u64>,
+    /// Time at which the point expires; `None` in another history, and while it is not known.
+    pub kept_until_ms: Option<u64>,
 }
 
 impl PointSummary {

@@ -182,6 +182,8 @@ kinds! {
     BackupLock = "backup-lock", WARNING;
     /// `backup.retention` is shorter than the time between two backups.
     BackupRetention = "backup-retention", WARNING;
+    /// The backup's place is about to be full.
+    BackupSpace = "backup-space", WARNING;
     /// A storage node does not respond.
     StorageNodeUnreachable = "storage-node-unreachable", PROBLEM;
     /// A storage node responds, but does not reach the leader of the root group.

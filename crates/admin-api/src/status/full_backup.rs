@@ -4,6 +4,7 @@ use cairn_crypto::KeyId;
 use cairn_types::word::Extensible;
 use serde::{Deserialize, Serialize};
 
+use super::backup_space::BackupSpace;
 use crate::json;
 use crate::medium::Medium;
 use crate::units::listed;
@@ -11,6 +12,7 @@ use crate::units::listed;
 /// Backup of everything, as the process that writes it reports it. Times are in milliseconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct FullBackup {
     /// Path or URL.
     pub location: String,
@@ -23,8 +25,20 @@ pub struct FullBackup {
     pub medium: Option<Medium>,
     /// Time between two backups in milliseconds.
     pub interval_ms: u64,
-    /// Age in milliseconds at which a point is deleted; `None` from earlier releases.
+    /// Time in milliseconds for which each new point stays; `None` from earlier releases.
     pub retention_ms: Option<u64>,
+    /// Description of the points that stay for longer, such as `14 daily, 12 monthly`.
+    pub keep: Option<String>,
+    /// Use of the place; `None` until it is measured.
+    pub space: Option<BackupSpace>,
+    /// Free space of the place's file system; `None` for a bucket.
+    pub available_bytes: Option<u64>,
+    /// Whether the last run has failed because the place is full.
+    pub is_full: bool,
+    /// Whether an operator's order to delete points has not ended yet.
+    pub is_pruning: bool,
+    /// Failure of the last such order.
+    pub pruning_error: Option<String>,
     /// Whether no backup is made, because the store is quiet.
     pub is_quiet: bool,
     /// Time at which the newest point was last read from the place; `None` just after a start.
@@ -53,6 +67,8 @@ pub struct FullBackup {
     pub older_master_keys: Vec<KeyId>,
     /// Number of blobs that the newest point lacks, because the store could not read them.
     pub unreadable_blobs: u64,
+    /// Number of further blobs that the newest point lacks, and that an operator has given up.
+    pub given_up_blobs: u64,
     /// Buckets that are being imported.
     pub open_imports: Vec<String>,
     /// Buckets whose imports have ended since the newest point.
@@ -147,6 +163,16 @@ impl FullBackup {
         self.requested_ms > self.served_ms
     }
 
+    /// Returns the bytes that the place still takes; `None` if that is unknown.
+    pub fn free_bytes(&self) -> Option<u64> {
+        self.space?.free_bytes(self.available_bytes)
+    }
+
+    /// Returns the time in milliseconds after which no backup fits any more; `None` if that is not in sight.
+    pub fn full_in_ms(&self) -> Option<u64> {
+        self.space?.full_in_ms(self.free_bytes()?)
+    }
+
     /// Replaces the failure of the last run by a request, because its cause has ended.
     pub fn repeat_failed(&mut self, now_ms: u64) {
         if self.error.take().is_some() {
@@ -159,6 +185,9 @@ impl FullBackup {
         let mut parts = Vec::new();
         if self.unreadable_blobs > 0 {
             parts.push("the objects that could not be read".to_owned());
+        }
+        if self.given_up_blobs > 0 {
+            parts.push("the lost objects that were given up".to_owned());
         }
         let imports = [self.open_imports.as_slice(), &self.unsaved_imports].concat();
         if !imports.is_empty() {

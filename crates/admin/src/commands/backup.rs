@@ -4,13 +4,16 @@
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
-use cairn_admin_api::backup::{BackupCall, PointList, PointsRequest};
+use cairn_admin_api::backup::{
+    BackupCall, PointList, PointsRequest, PruneOrder, PruneRequest, PruneReview,
+};
 use cairn_admin_api::status::{FindingKind, FullBackup};
 use cairn_status::inspect::backup::history::{NO_BACKUP_WHILE_QUIET, follows_from_quiet};
 use cairn_status::inspect::backup::metadata::{Backup, NO_BACKUP, writer};
 use cairn_status::inspect::backup::{everything, gaps, views};
 use cairn_status::inspect::metadata::query::query_meta_nodes;
 use cairn_status::inspect::metadata::report::MetadataReport;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
@@ -44,7 +47,7 @@ pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
     let manager = &admin.manager;
     let mut metadata = query(manager).await;
     // A requested backup ends with a look of its own, and its progress is polled often.
-    if views::combine(&metadata).is_some_and(|full| !full.is_requested()) {
+    if views::combine(&metadata).is_some_and(|full| !full.is_requested() && !full.is_pruning) {
         look(manager, &BackupCall::Look).await;
         metadata = query(manager).await;
     }
@@ -139,6 +142,8 @@ fn of_everything(manager: &ClusterManager, metadata: &MetadataReport, full: Full
     };
     Backup {
         findings,
+        free_bytes: full.free_bytes(),
+        full_in_ms: full.full_in_ms(),
         is_of_everything: true,
         is_starting: may_begin
             && full.compared_ms.is_none()
@@ -158,6 +163,10 @@ fn of_everything(manager: &ClusterManager, metadata: &MetadataReport, full: Full
         mended_ms: full.mended_ms,
         locked_until_ms: full.locked_until_ms,
         retention_ms: full.retention_ms,
+        keep: full.keep,
+        space: full.space,
+        is_pruning: full.is_pruning,
+        pruning_error: full.pruning_error,
         requested_ms: Some(full.requested_ms).filter(|time| *time > 0),
         is_requested,
         request_error: full.error.filter(|_| !is_requested),
@@ -239,9 +248,26 @@ pub(crate) async fn points(
     admin: &Admin,
     request: PointsRequest,
 ) -> Result<PointList, ChangeError> {
-    let call = BackupCall::Points(request);
-    match admin.manager.call_backup(&call).await {
-        // A listing changes nothing, so its outcome is never unknown.
+    read(admin, &BackupCall::Points(request)).await
+}
+
+/// Returns the points that `forget` or `prune` would delete.
+pub(crate) async fn review_pruning(
+    admin: &Admin,
+    request: PruneRequest,
+) -> Result<PruneReview, ChangeError> {
+    read(admin, &BackupCall::ReviewPruning(request)).await
+}
+
+/// Passes an order to delete points to the node that writes the backup.
+pub(crate) async fn prune(admin: &Admin, order: PruneOrder) -> Result<(), ChangeError> {
+    let call = BackupCall::Prune(order);
+    repeat_during_election(admin, || admin.manager.call_backup(&call)).await
+}
+
+/// Sends a call that changes nothing, so that its outcome is never unknown.
+async fn read<T: DeserializeOwned>(admin: &Admin, call: &BackupCall) -> Result<T, ChangeError> {
+    match admin.manager.call_backup(call).await {
         Err(ChangeError::Incomplete(reason)) => Err(ChangeError::Unavailable(reason)),
         result => result,
     }

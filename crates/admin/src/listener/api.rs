@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cairn_access_admin::users::Subject::{Account, User};
 use cairn_access_admin::users::UserChangeResult;
 use cairn_admin_api::ChangeError;
-use cairn_admin_api::backup::POINTS_PATH;
+use cairn_admin_api::backup::{POINTS_PATH, PRUNE_PATH, REVIEW_PRUNING_PATH};
 use cairn_admin_api::bodies::{ErrorResponse, json_of, read};
 use cairn_admin_api::peer::PING;
 use cairn_provisioning::api::{self as provision, ProvisionCall};
@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::messages::{BODY_LIMIT, admit, read_signed_body};
 use super::stop::{self, StopCall};
 use super::users::{self, Change};
-use crate::commands::census::{self, outlook, strays};
+use crate::commands::census::{self, giving_up, outlook, strays};
 use crate::commands::feeds::{self, cursor, limits};
 use crate::commands::keys::{self, reseal};
 use crate::commands::{
@@ -246,6 +246,8 @@ endpoints! {
     POST, UPKEEP_BODY_LIMIT {
         RequestBackup = backup::REQUEST_PATH => backup::request(admin, read(body)?),
         BackupPoints = POINTS_PATH => backup::points(admin, read(body)?),
+        ReviewPruning = REVIEW_PRUNING_PATH => backup::review_pruning(admin, read(body)?),
+        Prune = PRUNE_PATH => backup::prune(admin, read(body)?),
         BrowseBackup = cairn_admin_api::partial_restore::LIST_PATH => partial_restore::list(admin, read(body)?),
         RestoreFromBackup = cairn_admin_api::partial_restore::STEP_PATH => partial_restore::step(admin, read(body)?),
         SwitchCollector = orphan_collector::SWITCH_PATH => orphan_collector::switch(admin, read(body)?),
@@ -255,6 +257,7 @@ endpoints! {
         ConfirmClock = clock::CONFIRM_PATH => clock::confirm(admin, read(body)?),
         CensusStep = census::STEP_PATH => census::step(admin, read(body)?),
         FsckStep = strays::STEP_PATH => strays::step(admin, read(body)?),
+        GiveUp = giving_up::PATH => giving_up::run(admin, read(body)?),
         WhatIf = outlook::PATH => outlook::outlook(admin, read(body)?),
         Convert = convert::PATH => convert::run(admin, read(body)?),
         AddDisk = disks::ADD_PATH => disks::add(admin, read(body)?),

@@ -18,6 +18,7 @@ impl Archive {
         let inventory = Inventory::take(self).await?;
         let mut known = KnownSizes::default();
         inventory.check(&mut point, &mut known).await?;
+        point.place_bytes = Some(inventory.len_bytes());
         point.lock = Box::pin(self.lock_volumes(&point)).await?;
         self.store_point(&mut point).await?;
         Ok(point)

@@ -94,6 +94,12 @@ impl Inventory {
         all.filter_map(move |(id, files)| has_list(files).then_some(id))
     }
 
+    /// Returns the id and the bytes of each volume that has any file.
+    pub(crate) fn volume_lengths(&self) -> impl Iterator<Item = (&String, u64)> {
+        let sum = |files: &[(u32, u32)]| files.iter().map(|(_, len)| u64::from(*len)).sum::<u64>();
+        self.files.iter().map(move |(id, files)| (id, sum(files)))
+    }
+
     /// Returns the name of the first file of a volume that is missing, has another length, or is marked as damaged.
     pub(crate) fn first_damage(&self, id: &str, size: VolumeSize) -> Option<String> {
         if self.damaged.contains(id) {

@@ -72,3 +72,8 @@ impl VolumeSize {
 pub(crate) fn key_of(volume: &str) -> &str {
     volume.get(..16).unwrap_or(volume)
 }
+
+/// Returns the id of the volume that a list, a pack or a mark of damage belongs to.
+pub(crate) fn volume_of(file: &str) -> &str {
+    file.split('-').next().unwrap_or_default()
+}

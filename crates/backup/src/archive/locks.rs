@@ -53,6 +53,12 @@ impl Archive {
         Ok(self)
     }
 
+    /// Returns the present time on the place's clock; `None` unless `locking` has found that out.
+    pub(crate) fn place_now_ms(&self) -> Option<u64> {
+        let locker = self.locker.as_deref()?;
+        locker.support.now_ms.map(|_| locker.now_ms())
+    }
+
     /// Stores a sealed file, with a lock if it belongs to a volume.
     pub(super) async fn store_file(&self, name: &str, file: Bytes) -> Result<(), Error> {
         let path = self.path(name);
@@ -88,7 +94,7 @@ impl Archive {
         if let Some(versions) = self.versions().await? {
             if self.active_locker().is_some() {
                 let time_ms = point.time_ms.min(locker.now_ms() + LEAD_MAX_MS);
-                let needed_ms = time_ms + locker.locked_retention_ms();
+                let needed_ms = time_ms + locker.point_lock_ms(point.lifetime_ms);
                 let refusal =
                     volume_locks::extend(versions, locker, &point.sizes, needed_ms).await?;
                 until_ms = refusal.is_none().then_some(needed_ms);

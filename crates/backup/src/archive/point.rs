@@ -23,6 +23,9 @@ pub(crate) struct Point {
     pub(crate) sent_bytes: u64,
     /// Number of blobs that the server could not read, and that the point therefore lacks.
     pub(crate) unreadable_blobs: u64,
+    /// Number of further blobs that the point lacks, and that an operator has given up.
+    #[serde(default)]
+    pub(crate) given_up_blobs: u64,
     /// Keys and sources that the state depends on; `None` in points of earlier releases.
     pub(crate) dependencies: Option<Dependencies>,
     /// Origin of the point's history; empty in points of earlier releases.
@@ -33,6 +36,14 @@ pub(crate) struct Point {
     pub(crate) lock: Lock,
     /// Value of `backup.retention` at the point's writer; `None` in points of earlier releases.
     pub(crate) retention_ms: Option<u64>,
+    /// Value of `backup.keep` at the point's writer.
+    #[serde(default)]
+    pub(crate) kept_periods: KeptPeriods,
+    /// Time for which a new point will stay, in milliseconds. Its lock lasts that long, if that exceeds the retention.
+    #[serde(skip)]
+    pub(crate) lifetime_ms: u64,
+    /// Bytes of the history's volumes and packs when the point was written; `None` in points of earlier releases.
+    pub(crate) place_bytes: Option<u64>,
     /// Rows and places of blobs; `None` in points of earlier releases.
     pub(crate) contents: Option<Contents>,
     /// Files of the metadata's backup, which points of earlier releases have in place of `contents`.
@@ -41,6 +52,18 @@ pub(crate) struct Point {
     /// Sizes of `volumes`. Points of earlier releases get them from `Inventory::check`.
     #[serde(default)]
     pub(crate) sizes: BTreeMap<String, VolumeSize>,
+}
+
+/// Numbers of the most recent days, weeks and months whose first point stays.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KeptPeriods {
+    /// Number of days.
+    pub daily: u16,
+    /// Number of weeks.
+    pub weekly: u16,
+    /// Number of months.
+    pub monthly: u16,
 }
 
 /// Metadata of a point.

@@ -11,7 +11,7 @@ use cairn_admin_api::units::objects_or_parts;
 
 use crate::archive::{Archive, Inventory, KnownSizes};
 use crate::error::Error;
-use crate::points::lacking_imports;
+use crate::points::{lacking_given_up, lacking_imports};
 use crate::schedule::Site;
 
 /// Maximum number of points on a page. Each is read from the place.
@@ -55,10 +55,13 @@ async fn read_page(site: &Site, present_ms: u64, request: PointsRequest) -> Resu
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(Inventory::take(archive).await?),
         };
+        let is_of_present_history = archive.history_ms == present_ms;
+        let expiry_ms = site.expiries.lock().get(&number).copied();
         list.points.push(PointSummary {
             number,
             history_ms: archive.history_ms,
-            is_of_present_history: archive.history_ms == present_ms,
+            is_of_present_history,
+            kept_until_ms: expiry_ms.filter(|_| is_of_present_history),
             ..summarize(archive, number, inventory, &mut sizes).await?
         });
     }
@@ -93,6 +96,7 @@ async fn summarize(
             objects_or_parts(point.unreadable_blobs)
         ));
     }
+    defects.extend(lacking_given_up(&point));
     defects.extend(lacking_imports(&point));
     Ok(PointSummary {
         time_ms: point.time_ms,

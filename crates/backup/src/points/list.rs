@@ -231,6 +231,7 @@ async fn contents(mut point: Point, inventory: &Inventory, sizes: &mut KnownSize
             objects_or_parts(point.unreadable_blobs)
         ));
     }
+    parts.extend(lacking_given_up(&point));
     parts.extend(lacking_imports(&point));
     let lock = &point.lock;
     parts.extend(lock.until_ms.map(|ms| format!("locked until {}", Time(ms))));
@@ -241,6 +242,17 @@ async fn contents(mut point: Point, inventory: &Inventory, sizes: &mut KnownSize
     parts.extend(checked.err().map(|error| error.to_string()));
     let text = format!("{bytes}  {}", parts.join("; "));
     text.trim_end().to_owned()
+}
+
+/// Describes the lost blobs that an operator had given up at the time of a point, if any.
+pub(crate) fn lacking_given_up(point: &Point) -> Option<String> {
+    let blobs = point.given_up_blobs;
+    (blobs > 0).then(|| {
+        format!(
+            "lacks {} that an operator had given up",
+            objects_or_parts(blobs)
+        )
+    })
 }
 
 /// Describes the imports that were open at the time of a point, if any.

@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_census::GivenUp;
 use cairn_cluster_client::{Blobs, MetaClient, TopologyCache};
 use cairn_engine::Engine;
 use cairn_meta::FrozenMetadata;
@@ -94,6 +95,7 @@ struct SavedBlobs {
     /// Bytes that are needed of each volume.
     needed: BTreeMap<String, usize>,
     unreadable_count: u64,
+    given_up_count: u64,
 }
 
 impl SourceStore {
@@ -148,6 +150,7 @@ impl SourceStore {
                 len_bytes: needed.values().map(|len| *len as u64).sum(),
                 sent_bytes: archive.written_bytes(),
                 unreadable_blobs: blobs.unreadable_count,
+                given_up_blobs: blobs.given_up_count,
                 contents: Some(contents),
                 sizes: needed.keys().filter_map(with_size).collect(),
                 volumes: needed.into_keys().collect(),
@@ -191,7 +194,9 @@ impl SourceStore {
     ) -> Result<SavedBlobs, Error> {
         let blobs = Blobs::new(self.meta.clone());
         let mut needed = BTreeMap::<String, usize>::new();
+        let given_up = GivenUp::load(&self.meta).await?;
         let mut unreadable_count = 0;
+        let mut given_up_count = 0;
         trees.begin_tree(Leaves::Long);
         while let Some(page) = list.next_page().await? {
             let mut rows = Vec::new();
@@ -213,13 +218,20 @@ impl SourceStore {
             {
                 return Err(Error::Removed);
             }
-            unreadable_count += lacking.len() as u64;
+            for blob in lacking {
+                if given_up.contains(&blob.to_string()) {
+                    given_up_count += 1;
+                } else {
+                    unreadable_count += 1;
+                }
+            }
             trees.add(rows).await?;
         }
         Ok(SavedBlobs {
             tree: trees.end_tree().await?,
             needed,
             unreadable_count,
+            given_up_count,
         })
     }
 }
@@ -229,7 +241,7 @@ async fn newest_point_lacks_blobs(archive: &Archive) -> Result<bool, Error> {
         return Ok(false);
     };
     let newest = archive.point(number).await;
-    Ok(newest.is_ok_and(|point| point.unreadable_blobs > 0))
+    Ok(newest.is_ok_and(|point| point.unreadable_blobs + point.given_up_blobs > 0))
 }
 
 /// Freezes the metadata, and copies those of its blobs that are lacking. Returns it with its topology.

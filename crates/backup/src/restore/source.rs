@@ -11,7 +11,7 @@ use cairn_meta::{BackupStore, RestoreTarget};
 
 use crate::archive::Archive;
 use crate::archive::point::Point;
-use crate::points::{Histories, OpenPoint, lacking_imports};
+use crate::points::{Histories, OpenPoint, lacking_given_up, lacking_imports};
 
 /// Backup that an operator has named for a restore.
 pub struct RestoreSource {
@@ -46,7 +46,10 @@ impl RestoreSource {
     ) -> Result<()> {
         let size = Size(point.len_bytes);
         (self.show)(&format!("Restoring {size} from {}.", Time(point.time_ms)));
-        if let Some(lack) = lacking_imports(point) {
+        for lack in lacking_imports(point)
+            .into_iter()
+            .chain(lacking_given_up(point))
+        {
             (self.show)(&format!("This backup {lack}."));
         }
         if point.unreadable_blobs > 0 {

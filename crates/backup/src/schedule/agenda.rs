@@ -1,5 +1,6 @@
 //! Record in the metadata of the requests and the unfinished work, from which the next leader or start goes on.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
@@ -9,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use super::Site;
+use crate::retention::Shortening;
 
 const RECORD: &str = "backup-agenda";
 
@@ -36,6 +38,19 @@ pub(super) struct AgendaRecord {
     pub(super) is_saving: bool,
     /// Whether a deletion of old points has begun and not ended.
     pub(super) is_deleting: bool,
+    /// Numbers of the points that an operator's `forget` or `prune` is to delete; `None` without such an order.
+    pub(super) pruning: Option<BTreeSet<u64>>,
+    /// Failure of the last such order.
+    pub(super) pruning_error: Option<String>,
+    /// Last shortening of the retention of existing points. It is not in the place, which may be full.
+    pub(super) shortening: Option<Shortening>,
+}
+
+impl AgendaRecord {
+    fn show_pruning(&self, state: &mut FullBackup) {
+        state.is_pruning = self.pruning.is_some();
+        state.pruning_error.clone_from(&self.pruning_error);
+    }
 }
 
 impl Agenda {
@@ -56,6 +71,7 @@ impl Agenda {
         state.requested_ms = stored.requested_ms.max(stored.served_ms);
         state.check_requested_ms = stored.check_requested_ms;
         state.served_ms = stored.served_ms;
+        stored.show_pruning(state);
         Ok(())
     }
 
@@ -98,6 +114,7 @@ impl Agenda {
         let value = serde_json::to_vec(&changed)?;
         let written = self.records().put(RECORD, value.into()).await;
         written.context("record the state of the backup in the metadata")?;
+        self.site.update(|backup| changed.show_pruning(backup));
         *stored = changed;
         Ok(())
     }

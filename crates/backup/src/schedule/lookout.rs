@@ -10,7 +10,7 @@ use cairn_admin_api::status::FullBackup;
 use cairn_admin_api::units::Time;
 use cairn_crypto::KeyId;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
-use cairn_runtime::{error_chain, polling, threads};
+use cairn_runtime::{error_chain, file_system, polling, threads};
 use tokio::sync::{Mutex, watch};
 
 use super::Site;
@@ -175,6 +175,12 @@ impl Lookout {
         matches!(self.memory.lock().await.verdict, Verdict::Damaged(_))
     }
 
+    /// Returns the number of the last point in which reading has found damage.
+    pub(super) async fn damaged_point(&self) -> Option<u64> {
+        let memory = self.memory.lock().await;
+        memory.read_damage.as_ref().map(|(number, _)| *number)
+    }
+
     /// Returns `pause` for a bucket, and no pause for a directory.
     fn in_bucket(&self, pause: Duration) -> Duration {
         match self.directory {
@@ -279,12 +285,7 @@ impl Lookout {
         depth: Depth,
     ) -> Result<Verdict, Error> {
         self.site.store.confirm().await?;
-        if let Some(path) = self.directory.clone() {
-            let finding = threads::spawn_blocking(move || Medium::of(&path));
-            if let Ok(Ok(found)) = tokio::time::timeout(LOOK_INTERVAL, finding).await {
-                self.site.update(|backup| backup.medium = found);
-            }
-        }
+        self.examine_medium().await;
         let mut numbers = archive.numbers().await?;
         let newest = numbers.pop_last();
         note_older_keys(&mut memory.older_keys, archive, numbers).await?;
@@ -321,6 +322,25 @@ impl Lookout {
         };
         memory.compared = Some((number, outcome.clone()));
         Ok(outcome.map_or_else(Verdict::Damaged, Verdict::Intact))
+    }
+
+    /// Publishes the storage below a directory, and its free space.
+    async fn examine_medium(&self) {
+        let Some(path) = self.directory.clone() else {
+            return;
+        };
+        let examine = move || (Medium::of(&path), file_system::measure(&path).ok());
+        let found = tokio::time::timeout(LOOK_INTERVAL, threads::spawn_blocking(examine)).await;
+        if let Ok(Ok((medium, sizes))) = found {
+            let available_bytes = sizes.map(|(_, available_bytes)| available_bytes);
+            self.site.update(|backup| {
+                backup.medium = medium;
+                // The forecast applies to the space between two backups.
+                if backup.activity.is_none() {
+                    backup.available_bytes = available_bytes.filter(|bytes| *bytes < u64::MAX);
+                }
+            });
+        }
     }
 
     fn publish(&self, memory: &Memory) {
@@ -367,6 +387,7 @@ impl Lookout {
         backup.locked_until_ms = point.and_then(|point| point.lock.until_ms);
         backup.lock_obstacle = point.and_then(|point| point.lock.obstacle.clone());
         backup.unreadable_blobs = point.map_or(0, |point| point.unreadable_blobs);
+        backup.given_up_blobs = point.map_or(0, |point| point.given_up_blobs);
         let unsaved = point.map(|point| dependencies::unsaved_imports(point, &memory.present));
         backup.unsaved_imports = unsaved.unwrap_or_default();
         let is_rotated =

@@ -12,6 +12,7 @@ use futures::future::BoxFuture;
 
 use super::LocalMetadata;
 use crate::points::SourceStore;
+use crate::retention::Retention;
 
 /// Function that returns whether old points may be deleted now, which they may not while the retention is in doubt.
 pub type DeletionCheck = Arc<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;
@@ -21,8 +22,10 @@ pub type DeletionCheck = Arc<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>
 pub struct ScheduleSettings {
     /// Time between two points.
     pub interval: Duration,
-    /// Age at which a point is deleted, counted from the newest one.
-    pub retention: Duration,
+    /// Time for which new points stay, and existing ones at least.
+    pub retention: Retention,
+    /// Size that the backups may reach; `None` if it is unknown.
+    pub capacity_bytes: Option<u64>,
     /// Time within which each file of the newest point is read back; 0 for only on request.
     pub verify_period: Duration,
     /// Whether `backup.url` names the place. That name begins no locks, leaves the gauges `cairn_backup_…` to the

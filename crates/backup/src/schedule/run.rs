@@ -1,19 +1,20 @@
 //! Steps of one backup: saving a point, checking it, and deleting the old ones.
 
-use std::collections::BTreeSet;
+use std::io;
 use std::path::Path;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use cairn_admin_api::status::{BackupActivity, FullBackup};
 use cairn_admin_api::units::objects_or_parts;
 use cairn_census::history::History;
 use cairn_cluster_client::{Buckets, QueryError, WorkRecords};
-use cairn_runtime::{millis, polling, random};
+use cairn_runtime::{polling, random};
 use cairn_types::name::{BucketName, ObjectKey};
 
+use super::clean_up::Occasion;
 use super::{Depth, POLL_INTERVAL, Progress, Schedule, scratch};
 use crate::archive::Archive;
 use crate::archive::point::{Lineage, Point};
@@ -32,22 +33,45 @@ impl Schedule {
     pub(super) async fn back_up(&self, state: &FullBackup) -> Result<()> {
         self.site.key_guard.check().await?;
         self.lookout.look(Depth::All).await;
-        let archive = self.site.archive()?;
-        let archive = archive.locking(self.settings.retention, &self.site.clock);
-        let archive = Box::pin(archive).await?;
-        let recorded = self.agenda.current().await;
-        let newest = self.lookout.newest().await;
-        if let Some(newest) = newest.as_ref().filter(|_| recorded.is_deleting)
-            && let Err(error) = self.expire(&archive, &newest.point).await
+        let archive = self.open_archive().await?;
+        if self.agenda.current().await.is_deleting
+            && let Err(error) = Box::pin(self.expire(&archive, Occasion::Interruption)).await
         {
             // A place that refuses deletions must still get its backup, whose own clean-up reports the failure.
             tracing::debug!(%error, "failed to finish an interrupted deletion of old backups");
         }
+        let mut saved = Box::pin(self.save_and_check(&archive, state)).await;
+        if saved.as_ref().is_err_and(is_lack_of_space) {
+            match Box::pin(self.make_room(&archive)).await {
+                Ok(true) => saved = Box::pin(self.save_and_check(&archive, state)).await,
+                Ok(false) => {}
+                Err(error) => tracing::debug!(%error, "failed to make room for a backup"),
+            }
+        }
+        if saved.is_err() {
+            if !self.site.state().is_unreachable
+                && let Err(error) = Box::pin(self.expire(&archive, Occasion::Failure)).await
+            {
+                tracing::debug!(%error, "failed to delete old backups after a failed one");
+            }
+            return saved;
+        }
+        let expired = Box::pin(self.expire(&archive, Occasion::Success)).await;
+        self.lookout.look(Depth::Point).await;
+        expired.context("delete old backups")?;
+        let requested_ms = state.requested_ms;
+        self.agenda.change(|now| now.served_ms = requested_ms).await
+    }
+
+    /// Saves a point unless the requests in `state` have one, and checks it if one of them demands that.
+    async fn save_and_check(&self, archive: &Archive, state: &FullBackup) -> Result<()> {
+        let recorded = self.agenda.current().await;
+        let newest = self.lookout.newest().await;
         let is_saved = state.is_requested() && recorded.saved_ms == state.requested_ms;
-        // A later attempt may have added a point that lacks blobs, which must not let older ones expire.
+        // A later attempt may have added a point that lacks blobs, which serves no request.
         let point = match newest.filter(|one| is_saved && one.point.unreadable_blobs == 0) {
             Some(newest) => newest.point.clone(),
-            None => Box::pin(self.add_point(&archive)).await?,
+            None => Box::pin(self.add_point(archive)).await?,
         };
         let requested_ms = state.requested_ms;
         self.agenda
@@ -57,13 +81,12 @@ impl Schedule {
             let directory = scratch::create(&self.site).await?;
             let trial = new_target(&directory, String::new(), String::new());
             let verification = self.verification();
-            let verifying = verification.verify(&archive, &point, &trial, state.check_requested_ms);
-            Box::pin(verifying).await.context("its check has failed")?;
+            let verifying = verification.verify(archive, &point, &trial, state.check_requested_ms);
+            // The trial needs room beside the metadata, whose lack must not pass for a full place.
+            let verified = Box::pin(verifying).await;
+            verified.map_err(|error| anyhow!("its check has failed: {error:#}"))?;
         }
-        let expired = self.expire(&archive, &point).await;
-        self.lookout.look(Depth::Point).await;
-        expired.context("delete old backups")?;
-        self.agenda.change(|now| now.served_ms = requested_ms).await
+        Ok(())
     }
 
     /// Saves and records a point. Fails if it cannot restore everything.
@@ -93,13 +116,16 @@ impl Schedule {
             scratch::remove_all(&self.site.local).await;
         };
         self.agenda.change(|now| now.is_saving = false).await?;
+        // No write to the place lies between the check of the term and the record. That write could outlast the term,
+        // and the record would then replace the successor's, which has a later point.
+        ensure!(self.site.is_writer().await, "this node no longer leads");
+        LastPoint::record(&self.site.meta, archive, &point).await?;
         let mut checks = archive.checks().await?;
         checks.add_point(&point);
         if mends {
             checks.mending_point = Some(point.number);
         }
         archive.set_checks(&checks).await?;
-        LastPoint::record(&self.site.meta, archive, &point).await?;
         self.lookout.look(Depth::All).await;
         self.site
             .update(|backup| backup.sent_bytes = point.sent_bytes);
@@ -108,7 +134,8 @@ impl Schedule {
         }
         ensure!(
             point.unreadable_blobs == 0,
-            "it lacks {} that could not be read, so older backups are kept: see `cairn admin fsck`",
+            "it lacks {} that could not be read: restore or delete what `cairn admin fsck` lists, or give it up with \
+             `cairn admin fsck --give-up`",
             objects_or_parts(point.unreadable_blobs)
         );
         tracing::info!(
@@ -151,7 +178,10 @@ impl Schedule {
         needs.open_imports.extend(later.open_imports);
         point.dependencies = Some(needs);
         point.objects = objects.get().copied();
-        point.retention_ms = Some(millis(self.settings.retention));
+        let retention = self.settings.retention;
+        point.retention_ms = Some(retention.all_ms);
+        point.kept_periods = retention.periods;
+        point.lifetime_ms = Box::pin(retention.lifetime_ms(archive, &point)).await?;
         let last = LastPoint::load(&site.meta).await?;
         let history = History::load(&WorkRecords::new(site.meta.clone())).await?;
         point.lineage = Lineage {
@@ -160,46 +190,6 @@ impl Schedule {
             parent: last.and_then(|last| last.parent_of(archive)),
         };
         Ok(archive.commit(point).await?)
-    }
-
-    /// Deletes the points that `newest` has outdated. If this is interrupted, the next backup begins with it.
-    async fn expire(&self, archive: &Archive, newest: &Point) -> Result<()> {
-        if !(self.may_delete)().await {
-            tracing::info!(
-                "kept all old backups, because the metadata nodes have not agreed on [backup]"
-            );
-            return Ok(());
-        }
-        if Box::pin(self.has_foreign_point(archive)).await? {
-            tracing::info!(
-                "kept the old backups, because one needs a master key that may be in use elsewhere"
-            );
-            return Ok(());
-        }
-        self.agenda.change(|now| now.is_deleting = true).await?;
-        let retention_ms = millis(self.settings.retention);
-        let expired = archive.expire(newest, retention_ms).await;
-        self.agenda.change(|now| now.is_deleting = false).await?;
-        Ok(expired?)
-    }
-
-    /// Whether this node cannot open a point, and its own keys may be the wrong ones. Points whose key was retired
-    /// or is lost do not count, because they would otherwise stay forever.
-    async fn has_foreign_point(&self, archive: &Archive) -> Result<bool, Error> {
-        let foreign = self.site.key_guard.foreign_keys().await;
-        if foreign.as_ref().is_some_and(BTreeSet::is_empty) {
-            return Ok(false);
-        }
-        for number in archive.numbers().await? {
-            match archive.point(number).await {
-                Err(Error::Key(id)) if foreign.as_ref().is_none_or(|keys| keys.contains(&id)) => {
-                    return Ok(true);
-                }
-                Ok(_) | Err(Error::Key(_) | Error::Damaged(_)) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(false)
     }
 
     /// Fails if the place is a bucket of this store. Addresses do not show that, because of proxies and load
@@ -244,6 +234,12 @@ impl Schedule {
             Err(error) => Err(error),
         }
     }
+}
+
+/// Whether a backup has failed because its place is full. The temporary index reports that as another error.
+pub(super) fn is_lack_of_space(error: &anyhow::Error) -> bool {
+    let kinds = [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded];
+    matches!(error.downcast_ref(), Some(Error::Io(cause)) if kinds.contains(&cause.kind()))
 }
 
 /// Whether a failure is one of the running store, which often ends within seconds, and not one of the place.

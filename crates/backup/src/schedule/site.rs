@@ -1,5 +1,6 @@
 //! Place, metadata and published state, which the schedule, the lookout, the verification and the calls share.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
@@ -30,6 +31,8 @@ pub(crate) struct Site {
     pub(super) local: LocalMetadata,
     /// See `ScheduleSettings::is_named_by_url`.
     pub(super) is_named_by_url: bool,
+    /// Expiry of each point of the present history by its number, as of the last attempt at a backup.
+    pub(crate) expiries: Mutex<BTreeMap<u64, u64>>,
     lock_usage: LockUsage,
     metrics: Metrics,
     /// Term in which this process writes the backup, and the state of the backup; `None` while it does not.
@@ -56,6 +59,7 @@ impl Site {
             origin: parts.origin,
             local: parts.local,
             is_named_by_url: settings.is_named_by_url,
+            expiries: Mutex::default(),
             lock_usage,
             metrics: parts.metrics,
             published: Mutex::default(),

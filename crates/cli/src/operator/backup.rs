@@ -1,7 +1,9 @@
-//! `cairn admin backup`: shows the backup, lists its points, requests new ones and checks, and restores files.
+//! `cairn admin backup`: shows the backup, lists its points, requests new ones and checks, deletes old ones, and
+//! restores files.
 
 mod browse;
 mod points;
+mod pruning;
 mod restore;
 
 use std::fmt;
@@ -49,6 +51,15 @@ enum BackupCommand {
     ///
     /// The newest changes are backed up first. The test runs on the node that writes the backup.
     Verify(WaitArguments),
+    /// Delete points before they expire, and free their space.
+    ///
+    /// Shows them, and requires a confirmation. The newest point, the last good one and locked ones cannot be deleted.
+    Forget(pruning::ForgetArguments),
+    /// Delete the expired points and all files that no point needs, now.
+    ///
+    /// Shows the points, and requires a confirmation. Each backup does the same by itself. A point keeps the retention that it was
+    /// made with, so after you have lowered backup.retention or backup.keep, add --shorten.
+    Prune(pruning::PruneArguments),
 }
 
 pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
@@ -58,6 +69,8 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
         Some(BackupCommand::Verify(wait)) => (wait, true),
         Some(BackupCommand::Browse(arguments)) => return browse::run(cli, arguments),
         Some(BackupCommand::Restore(arguments)) => return restore::run(cli, arguments),
+        Some(BackupCommand::Forget(arguments)) => return pruning::forget(cli, arguments),
+        Some(BackupCommand::Prune(arguments)) => return pruning::prune(cli, arguments),
         Some(BackupCommand::List) => return points::run(cli),
         Some(BackupCommand::Status) | None => {
             let backup = request(show())?;
@@ -120,9 +133,7 @@ impl Text for Backup {
             writeln!(f, "snapshot    {taken}, {size}")?;
             writeln!(f, "verified    {}", age(self.verified_ms, "not yet"))?;
         }
-        if let Some(retention_ms) = self.retention_ms {
-            writeln!(f, "retention   {}", Seconds(retention_ms / 1000))?;
-        }
+        write_retention(self, f)?;
         if self.is_of_everything && self.snapshot_ms.is_some() {
             writeln!(f, "locked      {}", lock_text(self))?;
         }
@@ -166,6 +177,40 @@ impl Text for Backup {
             }
             _ => Ok(()),
         }
+    }
+}
+
+/// Writes the lines about the retention, and the space that it takes.
+fn write_retention(backup: &Backup, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    if let Some(retention_ms) = backup.retention_ms {
+        let longer = backup.keep.as_ref().map(|keep| format!(", and {keep}"));
+        let retention = Seconds(retention_ms / 1000);
+        writeln!(f, "retention   {retention}{}", longer.unwrap_or_default())?;
+    }
+    let Some(space) = backup.space else {
+        return Ok(());
+    };
+    if space.longer_kept_points > 0 {
+        let note = pruning::longer_kept_text(space.longer_kept_points);
+        writeln!(f, "            {note}")?;
+    }
+    write!(f, "space       {}", Size(space.used_bytes))?;
+    if space.other_histories_bytes > 0 {
+        write!(
+            f,
+            " ({} of other histories)",
+            Size(space.other_histories_bytes)
+        )?;
+    }
+    if space.growth_bytes_per_day > 0 {
+        write!(f, ", growing by {} a day", Size(space.growth_bytes_per_day))?;
+    }
+    if let Some(free_bytes) = backup.free_bytes {
+        write!(f, "; {} free", Size(free_bytes))?;
+    }
+    match backup.full_in_ms {
+        Some(ms @ 1..) => writeln!(f, ", enough for about {}", Seconds(ms / 1000)),
+        _ => writeln!(f),
     }
 }
 

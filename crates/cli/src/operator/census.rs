@@ -1,6 +1,7 @@
 //! `cairn admin census`, `fsck` and `what-if`.
 
 pub(super) mod count;
+mod giving_up;
 pub(super) mod text;
 
 use std::process::ExitCode;
@@ -10,8 +11,9 @@ use anyhow::{Context, Result};
 use cairn_admin::census::Scope;
 use cairn_admin::census::outlook::{self, Outlook};
 use cairn_census::Census;
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 
+use super::consent::Consent;
 use super::progress::{Progress, Unit};
 use super::steps::Driver;
 use super::wait::WaitArguments;
@@ -35,10 +37,19 @@ pub(crate) struct CensusArguments {
 
 /// Arguments of `cairn admin fsck`.
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("consent").args(["dry_run", "yes"]).requires("give_up"))]
 pub(crate) struct FsckArguments {
     /// Maximum number of entries in each of the two lists. The totals are always complete.
     #[arg(long, value_name = "COUNT", default_value_t = 1000)]
     limit: usize,
+    /// Accept the loss of the unreadable objects, or of those in this bucket or folder, or of this object.
+    ///
+    /// Shows them, and requires a confirmation. Nothing is deleted, so this works under Object Lock too. The status, repair and
+    /// backups then pass over them.
+    #[arg(long, value_name = "BUCKET/PATH", num_args = 0..=1, default_missing_value = "", conflicts_with = "limit")]
+    give_up: Option<String>,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 /// Subcommand of `cairn admin what-if`.
@@ -75,6 +86,10 @@ pub(super) fn run(cli: &Cli, arguments: &CensusArguments) -> Result<ExitCode> {
 
 /// Lists the versions that lack shards, and the shards that lack a version.
 pub(super) fn fsck(cli: &Cli, arguments: &FsckArguments) -> Result<ExitCode> {
+    if let Some(path) = &arguments.give_up {
+        let (_, list) = count("fsck", cli, Scope::default(), Some(giving_up::LIST_LIMIT))?;
+        return giving_up::run(cli, list, path, arguments.consent);
+    }
     let (census, affected) = count("fsck", cli, Scope::default(), Some(arguments.limit))?;
     let mut search = StraySearch::new(arguments.limit);
     let progress = |left: &u64| {

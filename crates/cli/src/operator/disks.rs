@@ -1,15 +1,15 @@
 //! `cairn admin disk`.
 
-use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use cairn_admin::disks::{
     ADD_PATH, AddDisk, CHECK_ADD_PATH, CHECK_REPLACE_PATH, DiskChange, DiskCheck, REPLACE_PATH,
     ReplaceDisk,
 };
 use clap::{Args, Subcommand};
 
+use super::consent::{is_interactive, prompt};
 use super::status::tables::disks_table;
 use super::{Cli, drain, fetch, rebalance, report_line, request};
 
@@ -129,10 +129,6 @@ fn confirm(check: Result<DiskCheck>) -> Result<()> {
     }
 }
 
-fn is_interactive() -> bool {
-    io::stdin().is_terminal() && io::stderr().is_terminal()
-}
-
 /// Shows a warning about a directory. In a terminal, also waits for the operator's decision.
 ///
 /// # Errors
@@ -140,11 +136,7 @@ fn is_interactive() -> bool {
 pub fn confirm_warning(warning: &str) -> Result<()> {
     report_line(&format!("warning: {warning}"));
     if is_interactive() {
-        report_line("Use it anyway? Type yes or no.");
-        let mut answer = String::new();
-        io::stdin().read_line(&mut answer)?;
-        let is_agreed = matches!(answer.trim().to_lowercase().as_str(), "y" | "yes");
-        ensure!(is_agreed, "nothing was changed");
+        prompt("Use it anyway?")?;
     }
     Ok(())
 }

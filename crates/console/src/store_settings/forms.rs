@@ -28,6 +28,7 @@ pub(super) const BACKUP: Form = Form {
         (words::place(), &[
             ("backup.destination", words::destination(), words::destination_hint()),
             ("backup.retention", words::retention(), words::retention_hint()),
+            ("backup.keep", words::keep(), words::keep_hint()),
             ("backup.full_interval", words::full_interval(), words::full_interval_hint()),
         ]),
         (words::server(), &[

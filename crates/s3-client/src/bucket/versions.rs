@@ -280,6 +280,7 @@ fn is_unsupported(error: &Error) -> bool {
 fn classified(error: Error) -> io::Error {
     let kind = match error.status().map(|status| status.as_u16()) {
         _ if has_code(&error, &GENERAL_FAULT_CODES) => return error.into(),
+        _ if error.is_lack_of_space() => return error.into(),
         _ if is_missing(&error) => io::ErrorKind::NotFound,
         Some(401 | 403) => io::ErrorKind::PermissionDenied,
         Some(400 | 405 | 409) => io::ErrorKind::InvalidInput,

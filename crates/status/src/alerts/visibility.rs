@@ -108,6 +108,10 @@ fn is_source_missing(status: &ClusterStatus, kind: FindingKind) -> bool {
             backup.is_some_and(|backup| backup.compared_ms.is_none())
                 || status.has_finding(&[Kind::PlaceMissing, Kind::Quiet])
         }
+        Kind::BackupSpace => {
+            let backup = status.full_backup.as_ref();
+            backup.is_some_and(|backup| backup.space.is_none() || backup.compared_ms.is_none())
+        }
         Kind::ConsumerFailing | Kind::ConsumerLagging => {
             status.feeds.is_none() || status.has_finding(&[Kind::Quiet])
         }

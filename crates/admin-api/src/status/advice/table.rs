@@ -148,6 +148,8 @@ rows! {
         "Whoever has the backup's key may be able to delete it, or old backups may keep their space.";
     BackupRetention => SERVING, "Backups are kept only briefly",
         "A mistake that is noticed after two more backups cannot be undone.";
+    BackupSpace => SERVING, "The backup's place is filling up",
+        "Once it is full, no new backup can be made.";
     ConfigNotLoaded => SERVING, "Configuration not loaded",
         "The process still uses its earlier settings. A restart, planned or not, applies an edited file.";
     CertificateRenewalDue => SERVING, "Certificate due for renewal", CONNECTIONS_REFUSED;

@@ -57,6 +57,11 @@ impl Locker {
         self.retention_ms.min(RETENTION_DAYS_MAX * DAY_MS)
     }
 
+    /// Returns the length of the lock of a point that stays for `lifetime_ms`, or for the retention if that is longer.
+    pub(super) fn point_lock_ms(&self, lifetime_ms: u64) -> u64 {
+        lifetime_ms.clamp(self.locked_retention_ms(), RETENTION_DAYS_MAX * DAY_MS)
+    }
+
     /// Returns the end of a lock that a volume gets now.
     pub(super) fn volume_lock_ms(&self) -> u64 {
         let retention_ms = self.locked_retention_ms();

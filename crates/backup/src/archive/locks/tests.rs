@@ -11,11 +11,12 @@ use cairn_types::id::ClusterId;
 use cairn_types::time::Timestamp;
 
 use super::locker::DAY_MS;
-use crate::archive::point::{Point, point_name};
+use crate::archive::point::{KeptPeriods, Point, point_name};
 use crate::archive::tests::draft;
 use crate::archive::{Archive, Inventory, KnownSizes, LockUsage};
 use crate::places::s3_server::{S3Server, Version};
 use crate::points::Histories;
+use crate::retention::Retention;
 
 const RETENTION_DAYS: u64 = 10;
 
@@ -230,6 +231,30 @@ async fn wrong_clock_or_retention_neither_expires_points_nor_locks_for_long() {
     assert_eq!(point.lock.until_ms, Some(500 * DAY_MS));
     assert!(point.lock.obstacle.unwrap().contains("400 days"));
     assert_eq!(setup.lock_days("").last(), Some(&507));
+}
+
+#[tokio::test]
+async fn first_point_of_a_month_is_locked_with_its_files_for_as_long_as_it_stays() {
+    let setup = Setup::new();
+    let retention = Retention {
+        all_ms: RETENTION_DAYS * DAY_MS,
+        periods: KeptPeriods {
+            monthly: 3,
+            ..KeptPeriods::default()
+        },
+    };
+    // Day 100 is 11 April, and day 181 is 1 July.
+    for day in [100, 101] {
+        setup.server.0.lock().now_ms = day * DAY_MS;
+        let clock: SharedClock = ManualClock::new(Timestamp::from_millis(day * DAY_MS));
+        let for_all = Duration::from_millis(retention.all_ms);
+        let archive = setup.archive.clone().locking(for_all, &clock).await.unwrap();
+        let mut point = draft(&archive, day * DAY_MS).await;
+        point.lifetime_ms = retention.lifetime_ms(&archive, &point).await.unwrap();
+        archive.commit(point).await.unwrap();
+    }
+    assert_eq!(setup.lock_days("/points/"), [111, 181]);
+    assert_eq!(setup.lock_days("/packs/"), [118, 181]);
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 //! repeated.
 
 use anyhow::{Context, Result};
+use cairn_census::GivenUp;
 use cairn_census::conversion::Conversion;
 use cairn_census::restore::{RestorePlan, RestoreProgress};
 use cairn_cluster_client::topology::Layout;
@@ -39,7 +40,8 @@ pub(super) async fn run(
     let left = count_left(&blobs, plan, data_groups).await?;
     if !left.is_empty() {
         // The count is stored first, because the next step removes its evidence.
-        let count = left.iter().map(|(_, count)| count).sum();
+        let count: u64 = left.iter().map(|(_, count)| count).sum();
+        let count = count.saturating_sub(point.given_up_blobs);
         result.missing_blobs = result.missing_blobs.max(count);
         result.store(&records).await?;
         for (start, _) in left {
@@ -98,21 +100,33 @@ async fn count_from(blobs: &Blobs, start: BlobId) -> Result<(BlobId, u64)> {
 }
 
 /// Replaces the blobs from `start` on, which the backup lacks, by blobs of the new disks that have no shards. Reads,
-/// the census and `fsck` then treat them like any other lost blob.
+/// the census and `fsck` then treat them like any other lost blob. Those that an operator had given up stay so.
 async fn give_up(job: &RestoreJob, layout: &Layout, start: BlobId) -> Result<()> {
     let blobs = Blobs::new(job.meta.clone());
+    let mut given_up = GivenUp::load(&job.meta).await?;
     let mut position = Some(start);
     while let Some(from) = position {
         let (entries, next) = blobs.page(start.group(), from, PAGE_LEN).await?;
         for batch in entries.chunks(REQUESTS_MAX) {
             let now_ms = job.meta.clock().now().as_millis();
             let mut replacing = Vec::new();
+            let mut renamed = Vec::new();
             for entry in batch {
                 let lost =
                     without_shards(layout, entry, now_ms).context("there is no write pool")?;
+                let former = entry.extent.blob.to_string();
+                if given_up.contains(&former) {
+                    given_up.blobs.insert(lost.blob.to_string());
+                    renamed.push(former);
+                }
                 replacing.push(replace(&blobs, entry.extent.blob, lost));
             }
+            // The record has both ids until the blobs are replaced.
+            if !renamed.is_empty() {
+                given_up.store(&job.meta).await?;
+            }
             try_join_all(replacing).await?;
+            given_up.blobs.retain(|blob| !renamed.contains(blob));
         }
         position = next;
     }

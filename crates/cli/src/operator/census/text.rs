@@ -6,7 +6,7 @@ use cairn_admin::census::affected::{AffectedBlob, MissingShard};
 use cairn_admin::census::outlook::{Outlook, RateOrigin};
 use cairn_admin::census::strays::{Collection, Strays, UnreferencedShard};
 use cairn_admin_api::status::{ClusterStatus, DiskStatus, Writes};
-use cairn_admin_api::units::{Seconds, Size, counted};
+use cairn_admin_api::units::{Seconds, Size, counted, objects_or_parts};
 use cairn_census::Census;
 use cairn_census::reports::Counts;
 use cairn_types::id::DiskId;
@@ -30,6 +30,8 @@ pub(crate) struct FsckReport {
     pub(crate) counts: Counts,
     /// Blobs that lack shards.
     pub(crate) short_blobs: u64,
+    /// Lost blobs that an operator has given up.
+    given_up_blobs: u64,
     /// Short blobs, up to the limit.
     pub(crate) affected: Vec<AffectedBlob>,
     /// Length of `affected` without a limit.
@@ -71,6 +73,7 @@ impl FsckReport {
         let groups = census.placement_groups.iter();
         Self {
             short_blobs: groups.map(|group| group.short_blobs).sum(),
+            given_up_blobs: census.given_up_blobs,
             counts: census.counts,
             affected: affected.rows,
             affected_total: affected.total,
@@ -167,7 +170,8 @@ impl fmt::Display for CensusText<'_> {
                 "some large versions were counted once per part, so the losses are upper bounds"
             )?;
         }
-        writeln!(f, "{}", summary(&census.counts))?;
+        let exception = given_up_text(census.given_up_blobs);
+        writeln!(f, "{}{exception}", summary(&census.counts))?;
         if !census.counts.is_whole() {
             writeln!(
                 f,
@@ -194,7 +198,8 @@ impl fmt::Display for FsckText<'_> {
                 unreferenced_table(&strays.unreferenced, status)
             )?;
         }
-        writeln!(f, "{}", summary(&report.counts))?;
+        let exception = given_up_text(report.given_up_blobs);
+        writeln!(f, "{}{exception}", summary(&report.counts))?;
         let noun = status.server.as_ref().map_or("shard", |_| "piece");
         let shards = counted(strays.unreferenced_shards, noun);
         writeln!(
@@ -312,6 +317,14 @@ pub(crate) fn summary(counts: &Counts) -> String {
     format!("{versions}; open uploads: {parts}")
 }
 
+/// Returns the end of a summary, whose counts leave out the blobs that were given up.
+fn given_up_text(blobs: u64) -> String {
+    match blobs {
+        0 => String::new(),
+        _ => format!(", apart from {} lost and given up", objects_or_parts(blobs)),
+    }
+}
+
 fn unlisted(all: u64, listed: usize) -> String {
     match all.saturating_sub(listed as u64) {
         0 => String::new(),
@@ -329,13 +342,11 @@ fn place_of<'a>(status: &'a ClusterStatus, id: &'a str) -> &'a str {
     directory.filter(|path| !path.is_empty()).unwrap_or(id)
 }
 
-fn affected_table(blobs: &[AffectedBlob], status: &ClusterStatus) -> String {
-    let state = |is_readable| {
-        if is_readable {
-            "degraded"
-        } else {
-            "unreadable"
-        }
+pub(super) fn affected_table(blobs: &[AffectedBlob], status: &ClusterStatus) -> String {
+    let state = |blob: &AffectedBlob| match (blob.is_readable, blob.is_given_up) {
+        (true, _) => "degraded",
+        (false, false) => "unreadable",
+        (false, true) => "given-up",
     };
     let upload = |blob: &AffectedBlob| Some(format!("upload:{}", blob.upload.as_ref()?));
     let shard = |one: &MissingShard| match status.server {
@@ -343,7 +354,7 @@ fn affected_table(blobs: &[AffectedBlob], status: &ClusterStatus) -> String {
         None => format!("{}:{}@{}", one.shard, one.state, one.node),
     };
     Table::of(blobs)
-        .column("STATE", |blob| state(blob.is_readable))
+        .column("STATE", |blob| state(blob))
         .column("BUCKET", |blob| &blob.bucket)
         .optional("VERSION", |blob| blob.version.clone().or(upload(blob)))
         .optional("PART", |blob| blob.part)

@@ -3,12 +3,18 @@
 use cairn_admin_api::status::{
     ClusterStatus, Finding, FindingKind, FullBackup, ServerStatus, Subject,
 };
-use cairn_admin_api::units::{Seconds, listed, span};
+use cairn_admin_api::units::{Seconds, Size, listed, span};
 
 /// Time in milliseconds by which a backup may be later than two intervals.
 const GRACE_MS: u64 = 60 * 60 * 1000;
 
+/// Time in milliseconds before which a full place is announced.
+const FORECAST_MS: u64 = 14 * 24 * 60 * 60 * 1000;
+
 const BACKUP_COMMAND: &str = "cairn admin backup now --wait";
+
+const SPACE_CURE: &str = "enlarge the place, delete points with `cairn admin backup forget`, or lower backup.retention or \
+                          backup.keep and run `cairn admin backup prune --shorten`";
 
 /// Returns the findings of the status: those of the backup itself, and whether one disk holds all copies.
 pub(crate) fn check(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
@@ -53,9 +59,11 @@ pub fn check_state(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
     if let Some(error) = backup.error.as_ref().filter(|error| !is_reported(error)) {
         let cause = format!("the backup at {place} has failed: {error}");
         let finding = FindingKind::BackupStale.about(Subject::Place(place.clone()), cause);
-        findings.push(
-            finding.repeat_cure_with("remove the cause, and make a new backup", BACKUP_COMMAND),
-        );
+        findings.push(if backup.is_full {
+            finding.cure(SPACE_CURE)
+        } else {
+            finding.repeat_cure_with("remove the cause, and make a new backup", BACKUP_COMMAND)
+        });
     }
     if let Some(error) = backup.verify_error.as_ref().filter(|_| findings.is_empty()) {
         let cause = format!("the backup at {place} cannot be read back: {error}");
@@ -79,13 +87,38 @@ pub fn check_state(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
         );
     }
     findings.extend(check_retention(backup));
+    findings.extend(check_space(backup));
     findings
+}
+
+/// Warns of a place that is about to be full. Once a backup has failed for that reason, its failure is reported.
+fn check_space(backup: &FullBackup) -> Option<Finding> {
+    let space = backup.space?;
+    let full_in_ms = backup.full_in_ms().filter(|ms| *ms < FORECAST_MS)?;
+    if backup.is_unreachable || (backup.is_full && backup.error.is_some()) {
+        return None;
+    }
+    let place = &backup.location;
+    let free = Size(backup.free_bytes()?);
+    let cause = match full_in_ms {
+        0 => format!(
+            "the next backup may not fit into {place}: {free} are free, and a backup adds about {}",
+            Size(space.backup_bytes)
+        ),
+        _ => format!(
+            "{place} will be full in about {}: {free} are free, and the backups grow by {} a day",
+            Seconds(full_in_ms / 1000),
+            Size(space.growth_bytes_per_day)
+        ),
+    };
+    let finding = FindingKind::BackupSpace.about(Subject::Place(place.clone()), cause);
+    Some(finding.cure(SPACE_CURE))
 }
 
 /// Warns of a retention that keeps no point by itself, so that only the two newest stay.
 fn check_retention(backup: &FullBackup) -> Option<Finding> {
     let retention_ms = backup.retention_ms?;
-    (retention_ms < backup.interval_ms).then(|| {
+    (retention_ms < backup.interval_ms && backup.keep.is_none()).then(|| {
         let cause = format!(
             "backup.retention ({}) is shorter than backup.full_interval ({}), so only the two newest backups stay",
             Seconds(retention_ms / 1000),
@@ -133,7 +166,7 @@ fn check_point(backup: &FullBackup, now_ms: u64) -> Option<Finding> {
         (None, Some(_)) if backup.unreadable_blobs > 0 && backup.error.is_none() => (
             FindingKind::BackupStale,
             format!("the newest backup at {place} lacks objects that could not be read"),
-            "restore or delete those that `cairn admin fsck` lists, and make a new backup",
+            "restore, delete or give up those that `cairn admin fsck` lists, and make a new backup",
         ),
         (None, Some(_)) => return None,
     };
@@ -169,7 +202,7 @@ fn check_exposure(server: &ServerStatus, spare_disks: usize) -> Option<Finding> 
 
 #[cfg(test)]
 mod tests {
-    use cairn_admin_api::status::{DirectoryStatus, example};
+    use cairn_admin_api::status::{BackupSpace, DirectoryStatus, example};
 
     use super::*;
 
@@ -213,6 +246,36 @@ mod tests {
                 ..FullBackup::default()
             };
             assert_eq!(check_retention(&backup).is_some(), warns);
+        }
+    }
+
+    #[test]
+    fn place_is_announced_as_full_two_weeks_before_a_backup_no_longer_fits() {
+        for (available_bytes, capacity_bytes, growth_bytes_per_day, expected) in [
+            (Some(150), None, 10, Some("full in about 5 days")),
+            (Some(150), None, 1, None),
+            (Some(150), None, 0, None),
+            (Some(99), None, 0, Some("may not fit")),
+            (None, None, 10, None),
+            (None, Some(1200), 10, Some("full in about 10 days")),
+            (Some(9999), Some(900), 0, Some("may not fit")),
+        ] {
+            let space = BackupSpace {
+                used_bytes: 1000,
+                backup_bytes: 100,
+                capacity_bytes,
+                growth_bytes_per_day,
+                ..BackupSpace::default()
+            };
+            let backup = FullBackup {
+                space: Some(space),
+                available_bytes,
+                ..FullBackup::default()
+            };
+            let message = check_space(&backup).map(|finding| finding.message);
+            assert_eq!(message.is_some(), expected.is_some(), "{message:?}");
+            let message = message.unwrap_or_default();
+            assert!(message.contains(expected.unwrap_or_default()), "{message}");
         }
     }
 

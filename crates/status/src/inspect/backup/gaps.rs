@@ -78,6 +78,9 @@ fn of_everything(layout: &Layout, full: &FullBackup) -> Vec<BackupGap> {
     if full.unreadable_blobs > 0 {
         let message = "the objects that could not be read: see `cairn admin fsck`";
         gaps.push(gap(BackupGapKind::UnreadableBlobs, Vec::new(), message));
+    } else if full.given_up_blobs > 0 {
+        let message = "the lost objects that were given up: see `cairn admin fsck`";
+        gaps.push(gap(BackupGapKind::UnreadableBlobs, Vec::new(), message));
     }
     gaps
 }

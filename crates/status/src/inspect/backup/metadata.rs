@@ -1,7 +1,9 @@
 //! State of the metadata's backup, combined from the views of the metadata nodes.
 
 use cairn_admin_api::json;
-use cairn_admin_api::status::{BackupActivity, BackupGap, BackupSummary, Finding, FindingKind};
+use cairn_admin_api::status::{
+    BackupActivity, BackupGap, BackupSpace, BackupSummary, Finding, FindingKind,
+};
 use cairn_admin_api::units::{Size, span};
 use cairn_cluster_client::meta::MetaBackup;
 use cairn_types::word::Extensible;
@@ -76,6 +78,24 @@ pub struct Backup {
     /// Age in milliseconds at which a point or a snapshot is deleted; `None` if the writer has not reported it.
     #[serde(default)]
     pub retention_ms: Option<u64>,
+    /// Description of the points that stay for longer, such as `14 daily, 12 monthly`.
+    #[serde(default)]
+    pub keep: Option<String>,
+    /// Use of the place by the backup of everything; `None` until it is measured.
+    #[serde(default)]
+    pub space: Option<BackupSpace>,
+    /// Bytes that this place still takes; `None` if that is unknown.
+    #[serde(default)]
+    pub free_bytes: Option<u64>,
+    /// Time in milliseconds after which no backup fits into this place; `None` if that is not in sight.
+    #[serde(default)]
+    pub full_in_ms: Option<u64>,
+    /// Whether an operator's order to delete points has not ended yet.
+    #[serde(default)]
+    pub is_pruning: bool,
+    /// Failure of the last such order.
+    #[serde(default)]
+    pub pruning_error: Option<String>,
     /// Time of the last request that the node has received.
     pub requested_ms: Option<u64>,
     /// Whether the work for the last request has not ended yet.
@@ -176,9 +196,13 @@ impl Backup {
         self.findings
     }
 
-    /// Whether the backup can restore the metadata, and nothing but its lock or its retention is wrong with it.
+    /// Whether the backup can restore the metadata, and only its lock, retention or space draw warnings.
     pub fn is_sound(&self) -> bool {
-        let harmless = [FindingKind::BackupLock, FindingKind::BackupRetention];
+        let harmless = [
+            FindingKind::BackupLock,
+            FindingKind::BackupRetention,
+            FindingKind::BackupSpace,
+        ];
         let mut findings = self.findings.iter();
         self.restorable_ms.is_some() && findings.all(|finding| finding.is_among(&harmless))
     }

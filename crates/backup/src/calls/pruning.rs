@@ -1,0 +1,110 @@
+//! Shows what `forget` and `prune` would delete, and accepts the order to delete it.
+
+use cairn_admin_api::ChangeError;
+use cairn_admin_api::backup::{PruneOrder, PruneRequest, PruneReview, PrunedPoint};
+use cairn_admin_api::units::Time;
+
+use crate::retention::{Fate, Plan, Protection};
+use crate::schedule::Schedule;
+
+/// Maximum number of points in one order, which has to fit into a work record.
+const POINTS_MAX: usize = 5_000;
+
+/// Returns the consequences of a request. Cost: a listing of all files, and a read of each point.
+pub(super) async fn review(
+    schedule: &Schedule,
+    request: PruneRequest,
+) -> Result<PruneReview, ChangeError> {
+    require_writer(schedule)?;
+    let location = schedule.site.store.location();
+    let surveyed = async { schedule.survey(&schedule.open_archive().await?).await };
+    let (survey, plan) = surveyed.await.map_err(|error| {
+        ChangeError::Refused(format!("cannot read the backup at {location}: {error:#}"))
+    })?;
+    if let Some(reason) = schedule.deletion_obstacle(&survey).await {
+        return Err(refusal(reason));
+    }
+    let mut numbers = match (request.forget.as_slice(), request.shortens) {
+        ([], false) => plan.expired(),
+        ([], true) => plan.expired_if_shortened(),
+        (names, _) => {
+            let found = names.iter().map(|name| forgettable(&plan, name.trim()));
+            found.collect::<Result<_, _>>()?
+        }
+    };
+    numbers.sort_unstable();
+    let is_listed = |number: &u64| {
+        let mut fates = plan.fates.iter();
+        fates.any(|fate| fate.number == *number && fate.is_listed)
+    };
+    numbers.retain(is_listed);
+    numbers.truncate(POINTS_MAX);
+    let listed = plan.fates.iter().filter(|fate| fate.is_listed);
+    let (deleted, kept): (Vec<_>, Vec<_>) =
+        listed.partition(|fate: &&Fate| numbers.binary_search(&fate.number).is_ok());
+    let describe = |fate: &&Fate| PrunedPoint {
+        number: fate.number,
+        time_ms: fate.time_ms,
+    };
+    Ok(PruneReview {
+        location,
+        points: deleted.iter().map(describe).collect(),
+        kept_points: kept.len() as u64,
+        newest_point: kept.last().map(|fate| fate.number),
+        longer_kept_points: plan.longer_kept_count(),
+        freed_bytes: survey.unneeded_bytes(&numbers),
+    })
+}
+
+/// Stores an order. The schedule carries it out when no backup runs.
+pub(super) async fn order(schedule: &Schedule, order: PruneOrder) -> Result<(), ChangeError> {
+    require_writer(schedule)?;
+    if order.points.len() > POINTS_MAX {
+        let reason = format!("one request can delete at most {POINTS_MAX} points");
+        return Err(ChangeError::Refused(reason));
+    }
+    let stored = schedule.order_pruning(order).await;
+    stored.map_err(|error| ChangeError::Incomplete(format!("{error:#}")))
+}
+
+fn require_writer(schedule: &Schedule) -> Result<(), ChangeError> {
+    if schedule.site.store.is_paused() {
+        return Err(refusal(
+            "the store is quiet, so the backups may be those of its original",
+        ));
+    }
+    let obstacle = schedule.site.state().obstacle;
+    obstacle.map_or(Ok(()), |obstacle| Err(refusal(&obstacle)))
+}
+
+fn refusal(reason: &str) -> ChangeError {
+    ChangeError::Refused(format!("no backup can be deleted now: {reason}"))
+}
+
+/// Returns the number of the point that `name` names by its number or its time, if that point may be deleted.
+fn forgettable(plan: &Plan, name: &str) -> Result<u64, ChangeError> {
+    let is_named = |fate: &&Fate| {
+        fate.is_listed
+            && (name == fate.number.to_string() || name == Time(fate.time_ms).to_string())
+    };
+    // Of several points within one second, the last one is meant.
+    let Some(fate) = plan.fates.iter().rfind(is_named) else {
+        return Err(ChangeError::NoSuch(format!(
+            "the store's present history has no point {}: give a number or a time from `cairn admin backup list`. \
+             The points of another history go when you delete its folder, which `cairn restore --list` names",
+            name.escape_debug()
+        )));
+    };
+    let reason = match (fate.locked_until_ms, fate.protection) {
+        (Some(until_ms), _) => format!("is locked until {}", Time(until_ms)),
+        (None, Protection::LastGood) => {
+            "is the last good one: make a complete backup first".to_owned()
+        }
+        (None, Protection::Newest) => "is the newest one: make another backup first".to_owned(),
+        (None, Protection::Previous | Protection::None) => return Ok(fate.number),
+    };
+    Err(ChangeError::Refused(format!(
+        "nothing was deleted: point {} {reason}",
+        fate.number
+    )))
+}

@@ -1,0 +1,375 @@
+//! Gives each point of a history its expiry, and selects the points to delete. Does no I/O.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::rules::{DAY_MS, Period, Retention};
+
+/// Number of overdue points that are deleted at a time, so that a step of the clock does not end the history at once.
+const OVERDUE_MAX: usize = 2;
+
+/// Facts about one file in the folder of the points.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct StoredState {
+    pub(super) number: u64,
+    /// Time from which the age counts. It is not after the file's arrival in a place with Object Lock.
+    pub(super) time_ms: u64,
+    pub(super) condition: Condition,
+    /// Retention that the point was made with; `None` if that is unknown.
+    pub(super) retention: Option<Retention>,
+    pub(super) locked_until_ms: Option<u64>,
+}
+
+/// Worth of a point for a restore, the least first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Condition {
+    /// No list shows the file: it is foreign, or an earlier release has expired it with a delete marker.
+    Remnant,
+    /// The point's own file is damaged.
+    Unreadable,
+    /// Files that the point needs are damaged, or its trial restore has failed.
+    Damaged,
+    /// The point needs a master key that this process lacks.
+    OtherKey,
+    /// The point lacks blobs that could not be read.
+    Incomplete,
+    Good,
+}
+
+/// An operator's decision that existing points get a shorter retention.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Shortening {
+    /// Number of the newest point that is concerned.
+    pub(crate) through: u64,
+    /// Retention that replaces the one that these points were made with.
+    pub(crate) retention: Retention,
+}
+
+/// Reason why a point stays at any age, the weakest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Protection {
+    None,
+    /// The point is the last but one. It gives way to a full place and to `forget`.
+    Previous,
+    Newest,
+    /// No later point is as complete and intact.
+    LastGood,
+}
+
+/// Future of one point. Times are in milliseconds since 1970.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Fate {
+    pub(crate) number: u64,
+    pub(crate) time_ms: u64,
+    /// Whether lists show the point.
+    pub(crate) is_listed: bool,
+    /// Expiry by the point's own retention, or by the present one if that is later.
+    pub(crate) expiry_ms: u64,
+    /// Expiry by the present retention alone.
+    present_expiry_ms: u64,
+    pub(crate) protection: Protection,
+    /// End of a lock that still holds.
+    pub(crate) locked_until_ms: Option<u64>,
+}
+
+/// Fates of all points of a history at one time.
+pub(crate) struct Plan {
+    now_ms: u64,
+    /// Oldest first.
+    pub(crate) fates: Vec<Fate>,
+}
+
+impl Plan {
+    /// Applies the retention to `points`, which are in the order of their numbers.
+    pub(super) fn new(
+        points: &[StoredState],
+        present: Retention,
+        shortening: Option<Shortening>,
+        now_ms: u64,
+    ) -> Self {
+        let periods = periods_by_point(points);
+        let mut fates = Vec::new();
+        let mut earliest_later_ms = u64::MAX;
+        for point in points.iter().rev() {
+            // A point from a clock that was ahead is at least as old as the points that followed it.
+            let time_ms = if point.time_ms > now_ms {
+                point.time_ms.min(earliest_later_ms)
+            } else {
+                point.time_ms
+            };
+            if point.is_readable() {
+                earliest_later_ms = earliest_later_ms.min(time_ms);
+            }
+            let periods = periods.get(&point.number).map_or(&[][..], Vec::as_slice);
+            let own = match shortening {
+                Some(shortening) if point.number <= shortening.through => {
+                    Some(shortening.retention)
+                }
+                _ => point.retention,
+            };
+            let own_expiry_ms = own.map_or(0, |own| own.expiry_ms(time_ms, periods));
+            let present_expiry_ms = present.expiry_ms(time_ms, periods);
+            fates.push(Fate {
+                number: point.number,
+                time_ms: point.time_ms,
+                is_listed: point.condition != Condition::Remnant,
+                expiry_ms: present_expiry_ms.max(own_expiry_ms),
+                present_expiry_ms,
+                protection: Protection::None,
+                locked_until_ms: point.locked_until_ms.filter(|until_ms| *until_ms > now_ms),
+            });
+        }
+        fates.reverse();
+        protect(points, &mut fates);
+        Self { now_ms, fates }
+    }
+
+    /// Returns all expired points.
+    pub(crate) fn expired(&self) -> Vec<u64> {
+        numbers(self.deletable(Protection::None, |fate| fate.expiry_ms))
+    }
+
+    /// Returns the expired points that go without an operator, on a clock that nothing confirms.
+    ///
+    /// A point is *overdue* if the backups of every `interval_ms` should have deleted it long ago. Then the store was
+    /// off, or its clock has jumped. Only a few of those are returned, and none unless `includes_overdue`.
+    pub(crate) fn due(&self, interval_ms: u64, includes_overdue: bool) -> Vec<u64> {
+        let grace_ms = interval_ms.max(DAY_MS).saturating_mul(2);
+        let mut overdue_left = if includes_overdue { OVERDUE_MAX } else { 0 };
+        let mut due = self.deletable(Protection::None, |fate| fate.expiry_ms);
+        due.retain(|fate| {
+            if self.now_ms - fate.expiry_ms <= grace_ms && fate.time_ms <= self.now_ms {
+                return true;
+            }
+            let is_taken = overdue_left > 0;
+            overdue_left = overdue_left.saturating_sub(1);
+            is_taken
+        });
+        numbers(due)
+    }
+
+    /// Returns the points that would be expired if all had the present retention.
+    pub(crate) fn expired_if_shortened(&self) -> Vec<u64> {
+        numbers(self.deletable(Protection::None, |fate| fate.present_expiry_ms))
+    }
+
+    /// Returns the points that may give way to a new one in a full place, in the order in which they would expire.
+    pub(crate) fn expendable(&self) -> Vec<u64> {
+        let mut fates = self.deletable(Protection::Previous, |fate| fate.present_expiry_ms);
+        fates.sort_by_key(|fate| (fate.protection, fate.expiry_ms));
+        numbers(fates)
+    }
+
+    /// Returns the number of points whose own retention has not ended, and outlasts the present one.
+    pub(crate) fn longer_kept_count(&self) -> u64 {
+        let is_longer = |fate: &&Fate| {
+            fate.is_listed
+                && fate.expiry_ms > fate.present_expiry_ms
+                && fate.expiry_ms >= self.now_ms
+        };
+        self.fates.iter().filter(is_longer).count() as u64
+    }
+
+    /// Returns the points whose expiry has passed, unless they are locked or have a protection above `overruled`.
+    fn deletable(&self, overruled: Protection, expiry_of: fn(&Fate) -> u64) -> Vec<Fate> {
+        let is_deletable = |fate: &Fate| {
+            expiry_of(fate) < self.now_ms
+                && fate.protection <= overruled
+                && fate.locked_until_ms.is_none()
+        };
+        self.fates.iter().copied().filter(is_deletable).collect()
+    }
+}
+
+impl StoredState {
+    const fn is_readable(&self) -> bool {
+        matches!(
+            self.condition,
+            Condition::Damaged | Condition::Incomplete | Condition::Good
+        )
+    }
+}
+
+/// Returns the periods that each point stands for. Of the best points of a period, that is the first.
+fn periods_by_point(points: &[StoredState]) -> BTreeMap<u64, Vec<Period>> {
+    let mut chosen: BTreeMap<(Period, u64), &StoredState> = BTreeMap::new();
+    for point in points {
+        if point.condition < Condition::Damaged {
+            continue;
+        }
+        for period in Period::ALL {
+            let key = (period, period.end_ms(point.time_ms));
+            let best = chosen.entry(key).or_insert(point);
+            if point.condition > best.condition {
+                *best = point;
+            }
+        }
+    }
+    let mut periods: BTreeMap<u64, Vec<Period>> = BTreeMap::new();
+    for ((period, _), point) in chosen {
+        periods.entry(point.number).or_default().push(period);
+    }
+    periods
+}
+
+/// Enters the protection of each point. A file that cannot be read does not take the place of the newest point.
+fn protect(points: &[StoredState], fates: &mut [Fate]) {
+    let mut next = Protection::Newest;
+    let mut best_later = Condition::OtherKey;
+    for (point, fate) in points.iter().zip(fates).rev() {
+        if !fate.is_listed {
+            continue;
+        }
+        fate.protection = next;
+        next = match next {
+            Protection::Newest if point.is_readable() => Protection::Previous,
+            Protection::Newest => Protection::Newest,
+            _ => Protection::None,
+        };
+        if point.condition > best_later {
+            best_later = point.condition;
+            fate.protection = Protection::LastGood;
+        }
+    }
+}
+
+fn numbers(fates: Vec<Fate>) -> Vec<u64> {
+    fates.into_iter().map(|fate| fate.number).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::archive::point::KeptPeriods;
+
+    /// Monday, 1 January 2024.
+    const NEW_YEAR: u64 = 19_723;
+
+    fn days(count: u64) -> Retention {
+        Retention {
+            all_ms: count * DAY_MS,
+            ..Retention::default()
+        }
+    }
+
+    /// Returns a good point at noon, whose number is its day.
+    fn point(day: u64, retention: Retention) -> StoredState {
+        StoredState {
+            number: day,
+            time_ms: day * DAY_MS + DAY_MS / 2,
+            condition: Condition::Good,
+            retention: Some(retention),
+            locked_until_ms: None,
+        }
+    }
+
+    fn points(count: u64, retention: Retention) -> Vec<StoredState> {
+        (0..count).map(|day| point(day, retention)).collect()
+    }
+
+    /// Returns the plan in the evening of a day.
+    fn plan(points: &[StoredState], present: Retention, day: u64) -> Plan {
+        Plan::new(points, present, None, day * DAY_MS + 3 * DAY_MS / 4)
+    }
+
+    #[test]
+    fn two_years_leave_the_recent_points_and_the_first_of_each_week_and_month() {
+        let periods = KeptPeriods {
+            daily: 5,
+            weekly: 3,
+            monthly: 4,
+        };
+        let retention = Retention { periods, ..days(2) };
+        let mut stored = Vec::new();
+        for day in NEW_YEAR - 365..NEW_YEAR + 366 {
+            stored.push(point(day, retention));
+            let due = plan(&stored, retention, day).due(DAY_MS, false);
+            stored.retain(|point| !due.contains(&point.number));
+            assert!(stored.len() <= 5 + 3 + 4);
+        }
+        let days_of_year = stored.iter().map(|point| point.number - NEW_YEAR + 1);
+        // The firsts of September to December, two Mondays, and the last five days, which have the third Monday.
+        let expected = [245, 275, 306, 336, 351, 358, 362, 363, 364, 365, 366];
+        assert_eq!(days_of_year.collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn first_good_point_stands_for_its_month_or_else_the_best_one() {
+        let periods = KeptPeriods {
+            monthly: 12,
+            ..KeptPeriods::default()
+        };
+        let retention = Retention { periods, ..days(1) };
+        for (conditions, kept) in [
+            ([Condition::Good, Condition::Good], 0),
+            ([Condition::Damaged, Condition::Good], 1),
+            ([Condition::Incomplete, Condition::Incomplete], 0),
+            ([Condition::Unreadable, Condition::OtherKey], 1),
+        ] {
+            let mut stored = [0, 1, 40, 41].map(|day| point(day, retention));
+            stored[0].condition = conditions[0];
+            stored[1].condition = conditions[1];
+            assert_eq!(plan(&stored, retention, 41).expired(), [1 - kept]);
+        }
+    }
+
+    #[test]
+    fn point_has_the_longer_of_its_own_and_the_present_retention_until_it_is_shortened() {
+        let stored = points(10, days(5));
+        assert_eq!(plan(&stored, days(8), 9).expired(), [0, 1]);
+
+        let lowered = plan(&stored, days(3), 9);
+        assert_eq!(lowered.expired(), [0, 1, 2, 3, 4]);
+        assert_eq!(lowered.longer_kept_count(), 5);
+        assert_eq!(lowered.expired_if_shortened(), [0, 1, 2, 3, 4, 5, 6]);
+
+        let shortening = Shortening {
+            through: 9,
+            retention: days(3),
+        };
+        let shortened = Plan::new(&stored, days(3), Some(shortening), lowered.now_ms);
+        assert_eq!(shortened.expired(), lowered.expired_if_shortened());
+        assert_eq!(shortened.longer_kept_count(), 0);
+    }
+
+    #[test]
+    fn last_good_point_outlasts_any_number_of_worse_ones_and_a_full_place() {
+        let mut stored = points(7, days(1));
+        for point in &mut stored[2..5] {
+            point.condition = Condition::Incomplete;
+        }
+        for point in &mut stored[5..] {
+            point.condition = Condition::Damaged;
+        }
+        let late = plan(&stored, days(1), 100);
+        assert_eq!(late.expired(), [0, 2, 3]);
+        assert_eq!(late.expendable(), [0, 2, 3, 5]);
+    }
+
+    #[test]
+    fn full_place_takes_nothing_that_the_present_retention_or_a_lock_keeps() {
+        let mut stored = points(6, days(30));
+        assert!(plan(&stored, days(30), 5).expendable().is_empty());
+        stored[1].locked_until_ms = Some(31 * DAY_MS);
+        assert_eq!(plan(&stored, days(3), 5).expendable(), [0, 2]);
+    }
+
+    #[test]
+    fn step_of_the_clock_deletes_two_points_at_most() {
+        let stored = points(10, days(30));
+        let late = plan(&stored, days(30), 900);
+        assert_eq!(late.due(DAY_MS, true), [0, 1]);
+        assert!(late.due(DAY_MS, false).is_empty());
+        assert_eq!(late.expired().len(), 8);
+    }
+
+    #[test]
+    fn nothing_is_deleted_while_no_point_can_be_read() {
+        let mut stored = points(5, days(1));
+        for point in &mut stored {
+            point.condition = Condition::OtherKey;
+        }
+        assert!(plan(&stored, days(1), 100).expendable().is_empty());
+    }
+}

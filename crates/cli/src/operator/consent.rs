@@ -1,0 +1,49 @@
+//! An operator's consent to a change that cannot be undone, after a preview.
+
+use std::io::{self, IsTerminal};
+
+use anyhow::{Result, bail, ensure};
+use clap::Args;
+
+use super::report_line;
+
+/// Options of a command that shows its consequences first.
+#[derive(Debug, Clone, Copy, Args)]
+pub(super) struct Consent {
+    /// Only show what would happen.
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    /// Go on without a confirmation. Without a terminal, the command needs this.
+    #[arg(long, conflicts_with = "dry_run")]
+    pub(super) yes: bool,
+}
+
+impl Consent {
+    /// Shows the preview on standard error, and fails unless the operator agrees. With `--yes`, does nothing.
+    pub(super) fn require(self, preview: &str) -> Result<()> {
+        if self.yes {
+            return Ok(());
+        }
+        for line in preview.lines() {
+            report_line(line);
+        }
+        if !is_interactive() {
+            bail!("nothing was changed: to go on, repeat the command with --yes");
+        }
+        prompt("This cannot be undone. Go on?")
+    }
+}
+
+pub(super) fn is_interactive() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+/// Shows a question in the terminal, and fails unless the answer is yes.
+pub(super) fn prompt(question: &str) -> Result<()> {
+    report_line(&format!("{question} Type yes or no."));
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    let is_agreed = matches!(answer.trim().to_lowercase().as_str(), "y" | "yes");
+    ensure!(is_agreed, "nothing was changed");
+    Ok(())
+}
