@@ -102,10 +102,14 @@ class Operator(ABC):
     def recover(self) -> None:
         """Follows the status until the store is whole. No mistake is open."""
 
+    def pass_time(self, share: float) -> None:
+        """Runs before each step and at the end. `share` is the part of the sequence that is over after the step."""
+
     def play(self, steps: int, favored: str) -> None:
         """Plays a sequence. Actions that have `favored` in their name are drawn much more often than others."""
         self.set_up()
         for number in range(1, steps + 1):
+            self.pass_time(number / (steps + 1))
             # A step's draws do not depend on how many the earlier ones have made.
             self.random.seed(f"{self.seed} {number}")
             if self.random.random() < 1 - 0.6 ** len(self.mistakes):
@@ -115,6 +119,7 @@ class Operator(ABC):
             self.check()
         while self.mistakes:
             self.mend(self.mistakes[-1])
+        self.pass_time(1)
         self.shell.heading("the end")
         self.write()
         self.check(*AREAS)

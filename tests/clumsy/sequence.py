@@ -22,9 +22,10 @@ from play import Operator
 from replicating import Replicator
 from shell import Shell, last_lines
 from violation import Violation
+from year import YearOwner
 
-# Other operators than that of a single server, each with its share of the seeds.
-SHARES = ((ClusterOperator, 0.06), (Importer, 0.08), (Replicator, 0.08))
+# Other operators than the plain one of a single server, each with its share of the seeds.
+SHARES = ((ClusterOperator, 0.06), (Importer, 0.08), (Replicator, 0.08), (YearOwner, 0.10))
 SCRATCH = os.environ.get("CAIRN_TEST_SCRATCH") or ("/dev/shm" if os.access("/dev/shm", os.W_OK) else None)
 
 

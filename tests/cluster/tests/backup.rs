@@ -208,6 +208,8 @@ fn shorter_retention_of_one_node_deletes_nothing_and_a_stored_setting_reaches_al
     }
 
     assert!(count() >= before + 3);
+    let pruned = cluster.admin(&["backup", "prune", "--shorten", "--yes"]);
+    assert_refused(&pruned, "have not agreed");
     assert_eq!(shown("backup.retention")["value"], "30d");
     assert_eq!(shown("backup.destination")["source"], "store");
 

@@ -104,6 +104,50 @@ fn only_node_changes_no_backup_while_its_key_is_unrelated() {
     cluster.finish(&[]);
 }
 
+#[test]
+fn retention_waits_while_a_point_needs_the_first_key_of_a_running_node() {
+    let place = Scratch::new("key-in-use");
+    let cluster = start_with_backup("key-in-use", "--meta=3", place.path());
+    let first = root_leader(&cluster);
+    let odd = if first == "meta-1" {
+        "meta-2"
+    } else {
+        "meta-1"
+    };
+    let common = fs::read_to_string(cluster.directory().join("master.key")).unwrap();
+    let own_file = stop_and_give_key(&cluster, odd, &format!("{OTHER_KEY}\n{common}"));
+    cluster.control("start", &[odd]);
+    let back_up_on = |name: &str| {
+        let has_backed_up = || {
+            cluster.admin(&["metadata-group", "transfer-leader", "0", name]);
+            let ran = cluster.admin(&["backup", "now", "--wait"]);
+            ran.status.success() && root_leader(&cluster) == name
+        };
+        assert!(wait::until(TIMEOUT, has_backed_up));
+    };
+    back_up_on(odd);
+    let of_odd = points(place.path()).pop().unwrap();
+
+    for _ in 0..3 {
+        back_up_on(&first);
+    }
+    assert!(of_odd.exists() && points(place.path()).len() > 3);
+    assert_refused(
+        &cluster.admin(&["backup", "prune", "--yes"]),
+        "may be in use elsewhere",
+    );
+
+    cluster.control("stop", &[odd]);
+    fs::write(own_file, common).unwrap();
+    cluster.control("start", &[odd]);
+    let has_expired = || {
+        back_up_on(&first);
+        !of_odd.exists()
+    };
+    assert!(wait::until(TIMEOUT, has_expired));
+    cluster.finish(&[]);
+}
+
 /// Starts a cluster with a secret and a backup, whose points expire at once.
 fn start_with_backup(label: &str, nodes: &str, place: &Path) -> Cluster {
     let destination = format!("--set=backup.destination={}", place.display());

@@ -4,6 +4,7 @@ mod claims;
 mod locks;
 mod partial;
 mod resumption;
+mod space;
 
 use std::fs;
 use std::path::{Path, PathBuf};
