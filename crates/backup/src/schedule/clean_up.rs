@@ -98,7 +98,7 @@ impl Schedule {
         if gain(&expendable) < lacking_bytes || self.deletion_obstacle(&survey).await.is_some() {
             return Ok(false);
         }
-        let counts = Vec::from_iter(0..expendable.len());
+        let counts: Vec<usize> = (0..expendable.len()).collect();
         let count =
             counts.partition_point(|count| gain(expendable.split_at(*count).0) < needed_bytes);
         expendable.truncate(count);

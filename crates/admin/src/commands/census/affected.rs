@@ -88,7 +88,8 @@ impl Namer {
     pub(super) async fn add(&mut self, layout: &Layout, page: &Page) -> Result<(), QueryError> {
         let counted = page.blobs.iter().map(|blob| (blob, false));
         let given_up = page.given_up.iter().map(|blob| (blob, true));
-        for (blob, is_given_up) in Vec::from_iter(counted.chain(given_up)) {
+        let all: Vec<_> = counted.chain(given_up).collect();
+        for (blob, is_given_up) in all {
             if self.listed.len() >= self.limit || blob.lost() == 0 {
                 continue;
             }

@@ -354,7 +354,7 @@ pub(super) fn affected_table(blobs: &[AffectedBlob], status: &ClusterStatus) -> 
         None => format!("{}:{}@{}", one.shard, one.state, one.node),
     };
     Table::of(blobs)
-        .column("STATE", |blob| state(blob))
+        .column("STATE", state)
         .column("BUCKET", |blob| &blob.bucket)
         .optional("VERSION", |blob| blob.version.clone().or(upload(blob)))
         .optional("PART", |blob| blob.part)

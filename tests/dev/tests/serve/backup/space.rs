@@ -43,7 +43,7 @@ fn listed(server: &Server) -> Vec<u64> {
 
 #[track_caller]
 fn assert_fails(server: &Server, command: &str, reason: &str) {
-    let ran = server.admin(&Vec::from_iter(command.split(' ')));
+    let ran = server.admin(&command.split(' ').collect::<Vec<_>>());
     assert_eq!(ran.status.code(), Some(1), "{command}: {}", ran.stdout);
     assert!(ran.stderr.contains(reason), "{command}: {}", ran.stderr);
 }
