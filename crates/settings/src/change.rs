@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
+use cairn_admin_api::units::Seconds;
 use cairn_admin_api::upgrade::require_format;
 use cairn_config::store_wide::{self, Area, RETENTION, Values, is_within, section_of};
 use cairn_config::{Config, ConfigError};
@@ -292,7 +293,8 @@ impl Keeper {
             return is_shorter.then(|| {
                 format!(
                     "{RETENTION} falls from {} to {}: the next backup deletes older snapshots",
-                    old.retention, new.retention
+                    Seconds(old.retention.get().as_secs()),
+                    Seconds(new.retention.get().as_secs())
                 )
             });
         }
