@@ -225,7 +225,7 @@ pub async fn may_be_trial(meta: &MetaClient) -> Option<bool> {
     Some(history.ok()?.ok()?.may_be_trial())
 }
 
-/// Returns the alerts that were announced and have not ended, causes first.
+/// Returns the alerts that were announced and have not ended, problems and causes first.
 pub fn open_alerts(status: &AlertsStatus) -> Vec<Alert> {
     newest_alert_log(status).map_or_else(Vec::new, |alert_log| alert_log.active())
 }

@@ -28,6 +28,8 @@ pub(super) struct AlertLog {
     pub(super) released: u64,
     /// Times of the last few releases in milliseconds since 1970, oldest first.
     pub(super) released_ms: Vec<u64>,
+    /// Like `released_ms`, for the messages about problems.
+    pub(super) problems_released_ms: Vec<u64>,
     /// Whether a change waits for the release of the next message.
     pub(super) is_due: bool,
     /// Open alerts, and ended ones that a channel has not received or that may return soon.
@@ -118,9 +120,10 @@ impl AlertLog {
         }
         let mut short = self.clone();
         short.shorten_texts();
-        short
-            .entries
-            .sort_by_key(|entry| (!entry.is_open(), entry.class != Class::Outage, entry.class));
+        short.entries.sort_by_key(|entry| {
+            let is_outage = entry.class == Class::Outage;
+            (!entry.is_open(), !entry.is_problem(), !is_outage, entry.class)
+        });
         loop {
             json = encode(&short);
             if json.len() <= JSON_LEN_MAX || short.entries.is_empty() {
@@ -179,10 +182,17 @@ impl AlertLog {
         self.open().any(|entry| entry.key == *key)
     }
 
-    /// Returns the open alerts, causes first.
+    /// Returns whether an open alert explains effects, or is one.
+    pub(super) fn has_incident(&self) -> bool {
+        self.open().any(|entry| {
+            entry.class.has_effects() || (entry.class == Class::Effect && entry.is_problem())
+        })
+    }
+
+    /// Returns the open alerts: problems before warnings, and causes before effects.
     pub(super) fn active(&self) -> Vec<Alert> {
         let mut open: Vec<&Entry> = self.open().collect();
-        open.sort_by_key(|entry| entry.class);
+        open.sort_by_key(|entry| (!entry.is_problem(), entry.class));
         open.into_iter().map(|entry| entry.alert.clone()).collect()
     }
 
@@ -242,13 +252,5 @@ impl AlertLog {
         {
             progress.error = error;
         }
-    }
-
-    /// Returns whether the last message about an open problem has reached no channel.
-    pub(super) fn has_unheard_problem(&self) -> bool {
-        let received = self.channels.values().map(|progress| progress.received);
-        let unheard = received.max().unwrap_or(0) + 1..=self.released;
-        self.open()
-            .any(|entry| entry.is_problem() && unheard.contains(&entry.changed_in))
     }
 }

@@ -1,4 +1,6 @@
 //! Decides which changes of the findings cause a message, and when that message is released. Does no I/O.
+//!
+//! Each limit counts problems without the warnings, so that no warning takes the place or the turn of a problem.
 
 use std::time::Duration;
 
@@ -44,7 +46,7 @@ pub(super) fn decide(alert_log: &mut AlertLog, watch: &Watch, author: &str, now_
         // Nothing proves that these have ended, so no message claims it.
         alert_log
             .entries
-            .retain(|entry| !watch.is_abandoned(&entry.key));
+            .retain(|entry| !watch.is_abandoned(&entry.key) && !entry.key.is_outdated());
         let mut decision = Decision {
             message: alert_log.released + 1,
             alert_log,
@@ -57,7 +59,25 @@ pub(super) fn decide(alert_log: &mut AlertLog, watch: &Watch, author: &str, now_
         decision.follow_degrees();
         decision.remind();
         decision.release();
+        decision.drop_excess();
     });
+}
+
+/// Returns whether a problem that is due for a message has reached no channel, because the channels fail, the cap
+/// delays the message, or the problem has found no place. Call it after [`decide`].
+pub(super) fn has_unheard_problem(alert_log: &AlertLog, watch: &Watch) -> bool {
+    let channels = alert_log.channels.values();
+    let received = channels.map(|progress| progress.received).max();
+    let is_undelivered =
+        |entry: &Entry| entry.is_problem() && entry.changed_in > received.unwrap_or(0);
+    let is_folding = alert_log.has_incident();
+    let lacks_place = |(key, observation): (&Key, &Observation)| {
+        observation.alert.severity == Severity::Problem
+            && !(is_folding && observation.class == Class::Effect)
+            && watch.beginning(key, observation) == Ripeness::Ripe
+            && !alert_log.is_open(key)
+    };
+    alert_log.open().any(is_undelivered) || watch.present.iter().any(lacks_place)
 }
 
 /// Changes of the alert log after one check.
@@ -131,7 +151,7 @@ impl<'a> Decision<'a> {
     fn begin(&mut self) {
         let watch = self.watch;
         let waiting = self.waiting();
-        let is_folding = self.has_incident();
+        let is_folding = self.alert_log.has_incident();
         let ripe = waiting.iter().filter(|(key, observation)| {
             watch.beginning(key, observation) == Ripeness::Ripe
                 && !(is_folding && observation.class == Class::Effect)
@@ -162,7 +182,7 @@ impl<'a> Decision<'a> {
         });
         joining.sort_by_key(|(_, observation)| observation.class);
         for (key, observation) in joining {
-            if self.has_room(key, observation.class) {
+            if self.has_room(key, observation) {
                 let has_cause = self.alert_log.open().any(|entry| entry.class.has_effects());
                 self.add(
                     key,
@@ -176,13 +196,13 @@ impl<'a> Decision<'a> {
 
     /// Adds the effects that appear after the message about their cause, without another message.
     fn fold_late_effects(&mut self) {
-        if !self.has_incident() {
+        if !self.alert_log.has_incident() {
             return;
         }
         for (key, observation) in self.waiting() {
             if observation.class == Class::Effect
                 && self.watch.is_confirmed(key)
-                && self.has_room(key, observation.class)
+                && self.has_room(key, observation)
             {
                 self.add(key, observation, true);
             }
@@ -249,40 +269,51 @@ impl<'a> Decision<'a> {
         }
     }
 
-    /// Releases the message unless the cap delays it, and drops the ended alerts that nothing needs any more.
+    /// Releases the message unless the cap delays it.
     fn release(&mut self) {
-        let alert_log = &mut *self.alert_log;
-        let now_ms = self.now_ms;
-        let is_within =
-            |time_ms: &u64, span: Duration| now_ms.abs_diff(*time_ms) < millis(scaled(span));
-        let times = &alert_log.released_ms;
-        let is_capped = times.len() >= BURST_LEN
-            && times.iter().all(|time| is_within(time, BURST_INTERVAL))
-            && times
-                .last()
-                .is_some_and(|time| is_within(time, CAPPED_INTERVAL));
-        if alert_log.is_due && !is_capped {
-            alert_log.is_due = false;
-            alert_log.released = self.message;
-            alert_log.released_ms.push(now_ms);
-            if alert_log.released_ms.len() > BURST_LEN {
-                alert_log.released_ms.remove(0);
-            }
-            let received = alert_log
-                .channels
-                .values()
-                .map(|progress| progress.received);
-            let received = received.min().unwrap_or(self.message);
-            alert_log.entries.retain(|entry| {
-                entry.is_open()
-                    || entry.changed_in > received
-                    || is_within(&entry.changed_ms, RELAPSE_GRACE)
-            });
+        let is_news = |entry: &Entry| entry.is_problem() && entry.changed_in == self.message;
+        let has_problem = self.alert_log.entries.iter().any(is_news);
+        let earlier_ms = if has_problem {
+            &self.alert_log.problems_released_ms
+        } else {
+            &self.alert_log.released_ms
+        };
+        if !self.alert_log.is_due || is_capped(earlier_ms, self.now_ms) {
+            return;
         }
-        while alert_log.entries.len() > ENTRIES_MAX
-            && let Some(oldest) = alert_log.entries.iter().position(|entry| !entry.is_open())
-        {
-            alert_log.entries.remove(oldest);
+        self.alert_log.is_due = false;
+        self.alert_log.released = self.message;
+        count_release(&mut self.alert_log.released_ms, self.now_ms);
+        if has_problem {
+            count_release(&mut self.alert_log.problems_released_ms, self.now_ms);
+        }
+        self.drop_settled();
+    }
+
+    /// Drops the ended alerts that all channels have received, and whose return would be no relapse.
+    fn drop_settled(&mut self) {
+        let channels = self.alert_log.channels.values();
+        let received = channels.map(|progress| progress.received).min();
+        let received = received.unwrap_or(self.message);
+        let now_ms = self.now_ms;
+        self.alert_log.entries.retain(|entry| {
+            entry.is_open()
+                || entry.changed_in > received
+                || is_within(entry.changed_ms, now_ms, RELAPSE_GRACE)
+        });
+    }
+
+    /// Drops the oldest ended alerts beyond `ENTRIES_MAX`.
+    fn drop_excess(&mut self) {
+        let entries = &mut self.alert_log.entries;
+        for severity in [Severity::Warning, Severity::Problem] {
+            let counts = |entry: &&Entry| entry.alert.severity >= severity;
+            let is_spare = |entry: &Entry| !entry.is_open() && entry.alert.severity == severity;
+            while entries.iter().filter(counts).count() > ENTRIES_MAX
+                && let Some(oldest) = entries.iter().position(is_spare)
+            {
+                entries.remove(oldest);
+            }
         }
     }
 
@@ -297,26 +328,17 @@ impl<'a> Decision<'a> {
         let waiting = present.filter(|(key, observation)| {
             !self.alert_log.is_open(key)
                 && !covered.contains(key)
-                && self.has_room(key, observation.class)
+                && self.has_room(key, observation)
         });
         waiting.collect()
     }
 
-    /// Returns whether an open alert explains effects, or is one.
-    fn has_incident(&self) -> bool {
-        let mut open = self.alert_log.open();
-        open.any(|entry| {
-            entry.class.has_effects() || (entry.class == Class::Effect && entry.is_problem())
-        })
-    }
-
-    fn has_room(&self, key: &Key, class: Class) -> bool {
-        let of_kind = self
-            .alert_log
-            .open()
-            .filter(|entry| entry.key.kind == key.kind);
+    fn has_room(&self, key: &Key, observation: &Observation) -> bool {
+        let open = || self.alert_log.open();
+        let of_kind = open().filter(|entry| entry.key.kind == key.kind);
+        let rivals = open().filter(|entry| entry.alert.severity >= observation.alert.severity);
         of_kind.count() < OPEN_PER_KIND_MAX
-            && (class == Class::Outage || self.alert_log.open().count() < OPEN_MAX)
+            && (observation.class == Class::Outage || rivals.count() < OPEN_MAX)
     }
 
     /// Opens an alert, in place of the warning that has preceded it and of its own earlier entry.
@@ -336,7 +358,7 @@ impl<'a> Decision<'a> {
         };
         if let Some(earlier) = self.take(key)
             && !is_folded
-            && self.now_ms.abs_diff(earlier.changed_ms) < millis(scaled(RELAPSE_GRACE))
+            && is_within(earlier.changed_ms, self.now_ms, RELAPSE_GRACE)
         {
             entry.relapses = earlier.relapses.saturating_add(1);
         }
@@ -353,4 +375,24 @@ impl<'a> Decision<'a> {
         let index = entries.iter().position(|entry| entry.key == *key)?;
         Some(entries.remove(index))
     }
+}
+
+/// Returns whether the next message has to wait after the releases at `earlier_ms`.
+fn is_capped(earlier_ms: &[u64], now_ms: u64) -> bool {
+    let is_in_burst = |time_ms: &u64| is_within(*time_ms, now_ms, BURST_INTERVAL);
+    let is_recent = |time_ms: &u64| is_within(*time_ms, now_ms, CAPPED_INTERVAL);
+    earlier_ms.len() >= BURST_LEN
+        && earlier_ms.iter().all(is_in_burst)
+        && earlier_ms.last().is_some_and(is_recent)
+}
+
+fn count_release(times_ms: &mut Vec<u64>, now_ms: u64) {
+    times_ms.push(now_ms);
+    if times_ms.len() > BURST_LEN {
+        times_ms.remove(0);
+    }
+}
+
+fn is_within(time_ms: u64, now_ms: u64, span: Duration) -> bool {
+    now_ms.abs_diff(time_ms) < millis(scaled(span))
 }

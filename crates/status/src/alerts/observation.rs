@@ -17,6 +17,15 @@ const FREE_PERCENT_STEPS: [u64; 3] = [10, 5, 2];
 /// Kinds that have one finding per Raft group, and one alert for all groups.
 const PER_GROUP: [FindingKind; 2] = [FindingKind::NoLeader, FindingKind::DegradedBlobs];
 
+/// Kinds that any user can cause in any number. Each has one alert for all of its findings.
+const CAUSED_BY_USERS: [FindingKind; 5] = [
+    FindingKind::DenyIneffective,
+    FindingKind::ConsumerFailing,
+    FindingKind::ConsumerLagging,
+    FindingKind::ConsumerMissed,
+    FindingKind::ReplicationRefused,
+];
+
 /// Identity of an alert across checks, processes and restarts.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Key {
@@ -82,7 +91,9 @@ impl Key {
 
     pub(super) fn of(finding: &Finding) -> Self {
         let subject = match &finding.subject {
-            _ if finding.is_among(&PER_GROUP) => String::new(),
+            _ if finding.is_among(&PER_GROUP) || finding.is_among(&CAUSED_BY_USERS) => {
+                String::new()
+            }
             Subject::Replica { node, .. } => node.clone(),
             subject => subject.to_string(),
         };
@@ -116,6 +127,12 @@ impl Key {
         FindingKind::from_word(&self.kind)
     }
 
+    /// Returns whether this is an earlier release's key for one of the findings that now share an alert.
+    pub(super) fn is_outdated(&self) -> bool {
+        let is_shared = |kind| CAUSED_BY_USERS.contains(&kind);
+        !self.subject.is_empty() && self.known_kind().is_some_and(is_shared)
+    }
+
     /// Returns the key of the warning that this problem takes the place of.
     pub(super) fn milder(&self) -> Option<Self> {
         let kind = match self.known_kind()? {
@@ -130,6 +147,17 @@ impl Key {
             kind: kind.name().to_owned(),
             ..self.clone()
         })
+    }
+}
+
+impl Observation {
+    /// Makes the description of one finding stand for `count` of its kind. It is worse each time that number doubles.
+    fn sum_up(&mut self, count: usize) {
+        self.degree = count.checked_ilog2().and_then(|steps| steps.try_into().ok());
+        if count > 1 {
+            self.alert.about = format!("{count} cases");
+            self.alert.message += " `cairn admin status --all` lists the other cases.";
+        }
     }
 }
 
@@ -158,6 +186,12 @@ pub(super) fn observe(status: &ClusterStatus, now: Timestamp) -> Observations {
         let entry = observations.entry(Key::of(finding));
         let id = entry.key().id();
         entry.or_insert_with(|| describe(status, finding, id, now));
+    }
+    for kind in CAUSED_BY_USERS {
+        if let Some(first) = observations.get_mut(&Key::new(kind, "")) {
+            let findings = status.findings.iter();
+            first.sum_up(findings.filter(|finding| finding.kind == kind).count());
+        }
     }
     observations
 }
@@ -276,4 +310,31 @@ fn fullness(status: &ClusterStatus, subject: &Subject) -> Option<u8> {
     let steps = FREE_PERCENT_STEPS.iter();
     let passed = steps.filter(|percent| free_bytes < size_bytes / 100 * **percent);
     u8::try_from(passed.count()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_admin_api::status::example;
+
+    use super::*;
+
+    #[test]
+    fn findings_that_users_cause_are_one_alert_for_each_kind() {
+        for (count, about, degree) in [(1, "a/0", 0), (3, "3 cases", 1), (100, "100 cases", 6)] {
+            let mut status = example();
+            status.findings.clear();
+            for kind in CAUSED_BY_USERS {
+                assert!(kind.is_warning(), "{kind:?}");
+                let finding = |number: u8| kind.about(Subject::Place(format!("a/{number}")), "wrong");
+                status.findings.extend((0..count).map(finding));
+            }
+            let observations = observe(&status, Timestamp::default());
+            assert_eq!(observations.len(), CAUSED_BY_USERS.len());
+            for (key, observation) in observations {
+                assert!(!key.is_outdated());
+                assert_eq!(observation.alert.about, about);
+                assert_eq!(observation.degree, Some(degree));
+            }
+        }
+    }
 }

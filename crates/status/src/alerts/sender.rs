@@ -14,7 +14,7 @@ use futures::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 
 use super::alert_log::AlertLog;
-use super::decision::decide;
+use super::decision::{decide, has_unheard_problem};
 use super::heartbeat::Pulse;
 use super::observation::observe;
 use super::store::AlertLogStore;
@@ -185,7 +185,7 @@ impl Sender {
         };
         if alerter.is_quiet() {
             pulse.reset();
-        } else if !self.alert_log.has_unheard_problem() {
+        } else if !has_unheard_problem(&self.alert_log, &self.watch) {
             // If no channel has reported a problem, the service that expects the heartbeat does.
             pulse.request();
         }

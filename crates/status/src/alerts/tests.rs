@@ -9,7 +9,7 @@ use cairn_types::namespace::WorkRecord;
 use cairn_types::time::Timestamp;
 
 use super::alert_log::AlertLog;
-use super::decision::decide;
+use super::decision::{decide, has_unheard_problem};
 use super::observation::{Class, Key, Observation, Owner};
 use super::watch::Watch;
 
@@ -41,6 +41,13 @@ fn finding(word: &str) -> (Key, Observation) {
         "gateway" => (Kind::MasterKey, Class::Problem, name),
         "filling" => (Kind::DiskNearlyFull, Class::Warning, "space"),
         "full" => (Kind::DiskFull, Class::Disk, "space"),
+        "slow" => (Kind::DiskSlow, Class::Warning, name),
+        "shared" => (Kind::DisksShared, Class::Warning, name),
+        "readable" => (Kind::KeyFileReadable, Class::Warning, name),
+        "renewal" => (Kind::CertificateRenewalDue, Class::Warning, name),
+        "unloaded" => (Kind::ConfigNotLoaded, Class::Warning, name),
+        "denials" => (Kind::DenyIneffective, Class::Warning, ""),
+        "denial" => (Kind::DenyIneffective, Class::Warning, name),
         "upgrade" => (Kind::UpgradeWaiting, Class::Passing, name),
         "undelivered" => (Kind::AlertsFailing, Class::Warning, CHANNEL),
         other => panic!("unknown finding {other}"),
@@ -117,6 +124,10 @@ impl Rig {
             self.messages.push((self.seconds, changes));
         }
         self.seconds += CHECK_SECONDS;
+    }
+
+    fn has_unheard_problem(&self) -> bool {
+        has_unheard_problem(&self.alert_log, &self.watch)
     }
 
     fn follow(&mut self, course: Course<'_>) {
@@ -300,9 +311,82 @@ fn failed_channel_gets_one_message_with_all_that_it_has_missed() {
 fn problem_is_unheard_until_a_channel_has_received_it() {
     let mut rig = Rig::running();
     rig.follow(&[(100, "disk1 offline")]);
-    assert!(rig.alert_log.has_unheard_problem());
+    assert!(rig.has_unheard_problem());
     rig.check("disk1");
-    assert!(!rig.alert_log.has_unheard_problem());
+    assert!(!rig.has_unheard_problem());
+}
+
+/// Returns the words for `count` findings of each of these kinds.
+fn many(kinds: &[&str], count: usize) -> String {
+    let of_kind = |kind: &&str| -> Vec<String> {
+        (0..count).map(|number| format!("{kind}{number}")).collect()
+    };
+    kinds.iter().flat_map(of_kind).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn warnings_do_not_take_the_place_of_a_problem() {
+    let warnings = many(&["slow", "shared", "readable", "renewal", "unloaded"], 16);
+    let mut rig = Rig::running();
+    rig.follow(&[(400, &warnings), (40, &format!("{warnings} disk1"))]);
+    let (seconds, changes) = rig.messages.last().unwrap();
+    assert_eq!((*seconds, changes[0].1.title.as_str()), (430, "disk1"));
+    assert_eq!(rig.alert_log.active().len(), 81);
+    assert_eq!(rig.alert_log.active()[0].title, "disk1");
+}
+
+#[test]
+fn warnings_do_not_take_the_turn_of_a_problem() {
+    let mut rig = Rig::running();
+    for count in 1..=7 {
+        rig.follow(&[(60, &many(&["slow"], count))]);
+    }
+    let warnings = many(&["slow"], 7);
+    rig.follow(&[(300, &warnings)]);
+    assert_eq!(rig.messages.len(), 6, "the cap delays the seventh");
+    assert!(!rig.has_unheard_problem());
+
+    rig.follow(&[(40, &format!("{warnings} disk1"))]);
+    let (seconds, changes) = rig.messages.last().unwrap();
+    let titles: Vec<&str> = changes.iter().map(|(_, alert)| &*alert.title).collect();
+    assert_eq!((*seconds, titles), (750, vec!["disk1", "slow6"]));
+}
+
+#[test]
+fn problem_is_unheard_while_the_cap_delays_it() {
+    let mut rig = Rig::running();
+    for count in 1..=7 {
+        assert!(!rig.has_unheard_problem(), "{count}");
+        rig.follow(&[(60, &many(&["disk"], count))]);
+    }
+    assert!(rig.has_unheard_problem());
+    rig.follow(&[(600, &many(&["disk"], 7))]);
+    assert_eq!(rig.messages.len(), 7);
+    assert!(!rig.has_unheard_problem());
+}
+
+#[test]
+fn problem_without_a_place_is_unheard_unless_it_is_an_effect() {
+    for (words, expected) in [
+        (many(&["disk"], 16), false),
+        (many(&["disk"], 17), true),
+        (format!("disk1 {}", many(&["short", "slow"], 17)), false),
+    ] {
+        let mut rig = Rig::running();
+        rig.follow(&[(400, &words)]);
+        assert_eq!(rig.has_unheard_problem(), expected, "{words}");
+    }
+}
+
+#[test]
+fn sum_of_findings_replaces_the_alerts_of_an_earlier_release_without_their_ends() {
+    let mut rig = Rig::running();
+    rig.follow(&[(400, "denials:1")]);
+    rig.alert_log.entries[0].key = finding("denial1").0;
+    rig.follow(&[(HOUR, "denials:1"), (100, "denials:2")]);
+    let changes = rig.messages.iter().flat_map(|(_, changes)| changes);
+    let changes: Vec<Change> = changes.map(|(change, _)| *change).collect();
+    assert_eq!(changes, [Change::Begun, Change::Begun, Change::Worse]);
 }
 
 #[test]
