@@ -1,55 +1,9 @@
-//! Makes the text of users and other servers safe to show in terminals and pages.
-//!
-//! A character that a terminal obeys, or that reorders the text around it, becomes a placeholder such as `⟨U+202E⟩`.
-//! The command line applies [`text`] or [`json`] to all that it writes, and the console applies [`text`] to each page.
+//! Makes the text of users and other servers safe to show, and safe in the commands that Cairn proposes.
 
-use std::fmt::{Display, Write};
+pub use cairn_runtime::printable::{is_unsafe, json, line, name, text};
 
 /// Start of a proposed command of the AWS CLI, as in the manual. Without the option, the CLI would call Amazon.
 pub const AWS_CLI: &str = r#"aws --endpoint-url "$S3""#;
-
-/// Whether a character is a control character of C0 or C1, ends a line, or changes the direction of text.
-pub fn is_unsafe(character: char) -> bool {
-    character.is_control()
-        || matches!(
-            u32::from(character),
-            0x61C | 0x200E | 0x200F | 0x2028..=0x202E | 0x2066..=0x2069
-        )
-}
-
-/// Marks the unsafe characters in a whole output. Line feeds and tabs stay.
-pub fn text(text: &str) -> String {
-    marked(text, |_, character| {
-        is_unsafe(character) && !matches!(character, '\n' | '\t')
-    })
-}
-
-/// Marks all unsafe characters in a value that must not begin another line.
-pub fn line(text: &str) -> String {
-    marked(text, |_, character| is_unsafe(character))
-}
-
-/// Like [`line`], but also marks the other characters that could disguise a name.
-pub fn name(name: impl Display) -> String {
-    let name = name.to_string();
-    marked(&name, |position, character| {
-        let is_outer_space = character == ' ' && (position == 0 || position + 1 == name.len());
-        is_outer_space || is_unsafe(character) || is_invisible(character)
-    })
-}
-
-/// Escapes the unsafe characters that JSON allows in its strings. The value of the document stays the same.
-pub fn json(document: &str) -> String {
-    let mut escaped = String::with_capacity(document.len());
-    for character in document.chars() {
-        if character > ' ' && is_unsafe(character) {
-            let _ = write!(escaped, "\\u{:04x}", u32::from(character));
-        } else {
-            escaped.push(character);
-        }
-    }
-    escaped
-}
 
 /// Returns a text as one word of a shell.
 pub fn quote(word: &str) -> String {
@@ -66,54 +20,27 @@ pub fn quote(word: &str) -> String {
     }
 }
 
-/// Replaces each character for which `needs_mark` holds. Its first argument is the offset in bytes.
-fn marked(text: &str, needs_mark: impl Fn(usize, char) -> bool) -> String {
-    let mut shown = String::with_capacity(text.len());
-    for (position, character) in text.char_indices() {
-        if needs_mark(position, character) {
-            let _ = write!(shown, "⟨U+{:04X}⟩", u32::from(character));
-        } else {
-            shown.push(character);
-        }
-    }
-    shown
+/// Returns an option with its value. As a word of its own, a value that begins with a hyphen would be another option.
+pub fn option(name: &str, value: &str) -> String {
+    let separator = if value.starts_with('-') { '=' } else { ' ' };
+    format!("{name}{separator}{}", quote(value))
 }
 
-/// Whether a character has no glyph, or imitates a space.
-fn is_invisible(character: char) -> bool {
-    (character.is_whitespace() && character != ' ')
-        || matches!(
-            u32::from(character),
-            0xAD | 0x34F | 0x115F | 0x1160 | 0x180E | 0x3164 | 0xFEFF | 0xFFA0
-                | 0x200B..=0x200D
-                | 0x2060..=0x206F
-                | 0xFFF9..=0xFFFB
-                | 0xE_0000..=0xE_007F
-        )
+/// Returns the first argument after all options, after `--` if the argument would be taken for an option.
+pub fn operand(word: &str) -> String {
+    let end_of_options = if word.starts_with('-') { "-- " } else { "" };
+    format!("{end_of_options}{}", quote(word))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const HOSTILE: &str = "\x1b\r\x7f\u{9b}\u{202e}\u{2066}";
-
     #[test]
-    fn only_unsafe_characters_are_marked() {
-        let ordinary = "Büro 日本 שלום 👩\u{200d}🔧\u{a0}\n\t";
-        assert_eq!(text(ordinary), ordinary);
-        assert_eq!(
-            text(HOSTILE),
-            "⟨U+001B⟩⟨U+000D⟩⟨U+007F⟩⟨U+009B⟩⟨U+202E⟩⟨U+2066⟩"
-        );
-        assert_eq!(line("a\nb"), "a⟨U+000A⟩b");
-    }
-
-    #[test]
-    fn json_keeps_its_value() {
-        let value = serde_json::json!({HOSTILE: [HOSTILE, "日本"]});
-        let document = json(&serde_json::to_string_pretty(&value).unwrap());
-        assert_eq!(text(&document), document);
-        assert_eq!(document.parse::<serde_json::Value>().unwrap(), value);
+    fn name_is_not_taken_for_an_option() {
+        assert_eq!(option("--user", "a b"), "--user 'a b'");
+        assert_eq!(option("--user", "--help"), "--user=--help");
+        assert_eq!(operand("a-b"), "a-b");
+        assert_eq!(operand("--help"), "-- --help");
     }
 }

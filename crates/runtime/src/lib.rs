@@ -38,6 +38,7 @@
 //!
 //! - `metrics` has the table of all metrics, and counts them.
 //! - `phases` divides the time of a request among the things that it waits for.
+//! - `printable` marks the characters in users' text that a terminal would obey.
 //! - `trace` writes the log.
 //! - `log_filter` validates the log filters that users enter.
 //! - `warnings` keeps the newest warnings and errors in memory.
@@ -63,6 +64,7 @@ pub mod net;
 pub mod phases;
 pub mod polling;
 pub mod pool;
+pub mod printable;
 pub mod process;
 pub mod random;
 pub mod secret;

@@ -1,9 +1,9 @@
 //! Log output to stderr or stdout.
 
 mod filter;
+mod writer;
 
 use tracing_subscriber::fmt::time::SystemTime;
-use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
@@ -13,6 +13,7 @@ use filter::SwitchedFilter;
 pub use filter::{
     FilterState, OVERRIDE_DURATION_MAX, OverrideError, filter_state, override_filter, reset_filter,
 };
+use writer::EventWriter;
 
 /// Format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -66,15 +67,11 @@ pub fn start(
         filter: filter.to_owned(),
         source,
     })?;
-    let writer = match output {
-        LogOutput::Stderr => BoxMakeWriter::new(std::io::stderr),
-        LogOutput::Stdout => BoxMakeWriter::new(std::io::stdout),
-    };
     let lines = tracing_subscriber::fmt::layer()
         // Otherwise a failed log write is itself reported on stderr, which panics if stderr is a closed pipe.
         .log_internal_errors(false)
         .with_timer(SystemTime)
-        .with_writer(writer);
+        .with_writer(move || EventWriter { format, output });
     let log = tracing_subscriber::registry();
     let warnings = WarningRing::new(SystemClock::shared());
     match format {

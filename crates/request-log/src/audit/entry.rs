@@ -1,6 +1,7 @@
 //! JSON form of a record in the audit log.
 
 use bytes::Bytes;
+use cairn_runtime::printable;
 use cairn_s3::date::format_iso8601;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
@@ -20,10 +21,10 @@ pub(super) struct AuditEntry<'a> {
 }
 
 impl AuditEntry<'_> {
-    /// Returns one line without its line feed.
+    /// Returns one line without its line feed, and without characters that a terminal obeys.
     pub(super) fn to_json(&self) -> Bytes {
-        let json = serde_json::to_vec(self).expect("all keys are strings");
-        json.into_boxed_slice().into()
+        let json = serde_json::to_string(self).expect("all keys are strings");
+        printable::json(&json).into_bytes().into_boxed_slice().into()
     }
 }
 
@@ -88,4 +89,27 @@ fn optional<M: SerializeMap>(
     value: Option<impl Serialize>,
 ) -> Result<(), M::Error> {
     value.map_or(Ok(()), |value| map.serialize_entry(name, &value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn characters_that_a_terminal_obeys_are_escapes() {
+        let key = "a\x1b\x7f\u{9b}\u{202e}";
+        let entry = AuditEntry {
+            record: &RequestRecord {
+                key: Some(key.to_owned()),
+                ..RequestRecord::default()
+            },
+            objects: &[],
+            node: "",
+            sequence: 0,
+        };
+        let line = entry.to_json();
+        assert!(line.iter().all(u8::is_ascii_graphic), "{line:?}");
+        let parsed: serde_json::Value = serde_json::from_slice(&line).unwrap();
+        assert_eq!(parsed["key"], key);
+    }
 }
