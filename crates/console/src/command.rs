@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display};
 
-use cairn_admin_api::printable::quote;
+use cairn_admin_api::printable::{self, quote};
 
 /// Maximum length of a document within a command line, in bytes.
 const DOCUMENT_LEN_MAX: usize = 4_000;
@@ -45,9 +45,7 @@ impl Command {
         {
             return self.flag(&format!("{name} file://<(printf %s {})", quote(&value)));
         }
-        // As a word of its own, such a value would be read as another option.
-        let separator = if value.starts_with('-') { '=' } else { ' ' };
-        self.flag(&format!("{name}{separator}{}", quote(&value)))
+        self.flag(&printable::option(name, &value))
     }
 
     /// Appends an option with JSON. A long document is replaced by the name of a file.

@@ -355,9 +355,11 @@ impl Entry {
 }
 
 impl Person {
-    /// Returns the shortest text by which the operator can name a user or a role.
+    /// Returns the shortest text by which the operator can name a user or a role. It never looks like an option.
     pub fn reference(&self) -> &str {
-        let has_plain_name = self.kind == PersonKind::User && self.account == DEFAULT_ACCOUNT;
+        let has_plain_name = self.kind == PersonKind::User
+            && self.account == DEFAULT_ACCOUNT
+            && !self.name.starts_with('-');
         if has_plain_name {
             &self.name
         } else {
@@ -405,6 +407,9 @@ impl fmt::Display for Person {
             PersonKind::Root => return f.write_str("root"),
             PersonKind::AccountRoot => f.write_str("root")?,
             PersonKind::Role => write!(f, "role {name}")?,
+            PersonKind::User if matches!(name.as_str(), "root" | "everybody") => {
+                write!(f, "user {name}")?;
+            }
             PersonKind::User => f.write_str(name)?,
         }
         if account != DEFAULT_ACCOUNT {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use cairn_admin_api::printable::{AWS_CLI, quote};
+use cairn_admin_api::printable::{AWS_CLI, operand, option, quote};
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, Group, ManagedPolicy, Permissions};
 use cairn_policy::authorization::AllowReason;
 use cairn_policy::grants::inline::POLICY_NAME;
@@ -157,12 +157,12 @@ pub(super) fn removal(
     may_delete_policy: bool,
 ) -> Option<String> {
     let OtherAccess { who, bucket, .. } = access;
-    let name = quote(&who.name);
     let kind = if who.kind == PersonKind::Role {
         "role"
     } else {
         "user"
     };
+    let holder = option(&format!("--{kind}-name"), &who.name);
     let iam = if is_operator && who.account == DEFAULT_ACCOUNT {
         "cairn admin iam".to_owned()
     } else {
@@ -170,7 +170,7 @@ pub(super) fn removal(
     };
     Some(match &access.source {
         AccessSource::Owner if is_operator && who.kind == PersonKind::User => {
-            format!("cairn admin user set {name} --suspended true")
+            format!("cairn admin user set --suspended true {}", operand(&who.name))
         }
         AccessSource::Root | AccessSource::Owner => return None,
         AccessSource::InlinePolicy {
@@ -180,12 +180,12 @@ pub(super) fn removal(
             group: Some(group), ..
         } => {
             format!(
-                "{iam} remove-user-from-group --user-name {name} --group-name {}",
-                quote(group)
+                "{iam} remove-user-from-group {holder} {}",
+                option("--group-name", group)
             )
         }
         AccessSource::InlinePolicy { name: policy, .. } if !may_delete_policy => {
-            let target = format!("--{kind}-name {name} --policy-name {}", quote(policy));
+            let target = format!("{holder} {}", option("--policy-name", policy));
             format!(
                 "{AWS_CLI} iam get-{kind}-policy {target} --query PolicyDocument --output json > policy.json && \
                  ${{EDITOR:-vi}} policy.json && {AWS_CLI} iam put-{kind}-policy {target} --policy-document file://policy.json"
@@ -193,13 +193,13 @@ pub(super) fn removal(
         }
         AccessSource::InlinePolicy { name: policy, .. } => {
             format!(
-                "{iam} delete-{kind}-policy --{kind}-name {name} --policy-name {}",
-                quote(policy)
+                "{iam} delete-{kind}-policy {holder} {}",
+                option("--policy-name", policy)
             )
         }
         AccessSource::ManagedPolicy { arn, .. } => {
             format!(
-                "{iam} detach-{kind}-policy --{kind}-name {name} --policy-arn {}",
+                "{iam} detach-{kind}-policy {holder} --policy-arn {}",
                 quote(arn)
             )
         }

@@ -9,6 +9,7 @@ use cairn_access_admin::grants::{
     Access, Grant, GrantSpec, Granted, Level, PersonKind, Revoked, Right,
 };
 use cairn_admin::access::{GRANT_PATH, LIST_PATH, REVOKE_PATH, Selection};
+use cairn_admin_api::printable::operand;
 use clap::Args;
 use serde::Serialize;
 
@@ -235,7 +236,7 @@ impl Card {
         let Some((id, secret)) = self.access_key.as_ref().zip(self.secret_key.as_ref()) else {
             return format!(
                 "The keys stay the same. For another pair, run `cairn admin access-key create {}`.",
-                self.user
+                operand(&self.user)
             );
         };
         let place = place.replace('\'', r"'\''");

@@ -151,7 +151,8 @@ fn option((name, value_name, help): &Parameter) -> Arg {
             .default_missing_value("true")
             .action(clap::ArgAction::Set)
     } else {
-        option.value_name(value_name)
+        // The name of a user, group, role or policy may look like an option.
+        option.value_name(value_name).allow_hyphen_values(true)
     }
 }
 

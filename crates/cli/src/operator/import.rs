@@ -12,6 +12,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
 use cairn_admin::import::{FINISH_PATH, IDENTITY_PATH, KEYS_PATH};
+use cairn_admin_api::printable::operand;
 use cairn_minio::import::{
     self, ARCHIVE_LEN_MAX, Export, ImportOptions, Outcome, Report, ReportItem,
 };
@@ -189,7 +190,8 @@ impl Text for Report {
         }
         for key in &self.keys_only_on_cairn {
             line(format!(
-                "access key {key}: only on Cairn; if it was revoked, run `cairn admin access-key delete {key}`"
+                "access key {key}: only on Cairn; if it was revoked, run `cairn admin access-key delete {}`",
+                operand(key)
             ))?;
         }
         let [created, replaced, unchanged] =

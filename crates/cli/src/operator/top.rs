@@ -54,9 +54,9 @@ impl Text for Top {
         let Some(user) = busiest.users.first() else {
             return Ok(());
         };
-        let name = printable::quote(&user.name);
+        let filter = printable::option("--user", &user.name);
         writeln!(f, "\nTo see why requests are slow: cairn admin requests")?;
-        writeln!(f, "To watch a user: cairn admin trace --user {name}")?;
+        writeln!(f, "To watch a user: cairn admin trace {filter}")?;
         match busiest.buckets.first() {
             Some(bucket) => writeln!(
                 f,

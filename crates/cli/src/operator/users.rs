@@ -9,7 +9,7 @@ use cairn_access_admin::users::{
 use cairn_admin::listener::users::{
     ADD_USER, CREATE_USER, EDIT_USER, REMOVE_USER, USERS, UserReference,
 };
-use cairn_admin_api::printable::quote;
+use cairn_admin_api::printable::operand;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
@@ -143,7 +143,7 @@ fn create(cli: &Cli, name: &str, key: &KeyArguments) -> Result<()> {
         format!(
             "{}\nThe user may do nothing yet. To give access: cairn admin grant {} BUCKET",
             created.done,
-            quote(name)
+            operand(name)
         )
     })
 }

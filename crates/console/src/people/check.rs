@@ -9,6 +9,7 @@ use super::call::Call;
 use super::kind::{Entity, Kind};
 use super::may;
 use super::results::Simulation;
+use super::users::with_name;
 use crate::{Command, Context, Document, PageError, text};
 
 const SIMULATE: &str = "iam:SimulatePrincipalPolicy";
@@ -120,13 +121,13 @@ async fn decide(context: &Context, arn: &str, path: &str) -> Result<Vec<Verdict>
 /// Decides with all rules that a gateway applies.
 async fn explained(context: &Context, question: &Question) -> Result<Answer, PageError> {
     let explanation: Explanation = context.admin(explain::PATH, question).await?;
-    let mut command = Command::admin("explain")
-        .arg(&question.user)
-        .arg(&question.action)
-        .arg(&question.resource);
+    let mut command = Command::admin("explain");
     for (key, values) in &question.context {
         command = command.option("--context", format!("{key}={}", values.concat()));
     }
+    let command = with_name(command, &question.user)
+        .arg(&question.action)
+        .arg(&question.resource);
     let reason = explanation.reason.as_str();
     Ok(Answer {
         is_allowed: explanation.allowed,

@@ -93,9 +93,5 @@ pub(super) async fn change(
 
 /// Appends the first argument after all options. A name may look like an option.
 pub(crate) fn with_name(command: Command, name: &str) -> Command {
-    if name.starts_with('-') {
-        command.flag("--").arg(name)
-    } else {
-        command.arg(name)
-    }
+    command.flag(&cairn_admin_api::printable::operand(name))
 }

@@ -20,6 +20,9 @@ use crate::pipeline::{HOST_ID, UNKNOWN_OPERATION};
 use crate::proxies::ConnectionSource;
 use crate::request_id::HttpRequestId;
 
+/// Short name of the cluster's root user.
+const ROOT_NAME: &str = "root";
+
 pub(super) struct RequestFacts {
     /// Facts that need no conversion.
     pub(super) record: RequestRecord,
@@ -100,10 +103,10 @@ impl RequestFacts {
     /// Returns the short name of the authenticated caller. Allocates only for roles and for users of other accounts.
     pub(super) fn user(&self) -> Option<Cow<'_, str>> {
         Some(match self.identity.as_deref()?.subject() {
-            Subject::ClusterRoot(_) => "root".into(),
+            Subject::ClusterRoot(_) => ROOT_NAME.into(),
             Subject::AccountRoot(account) => account.owner.as_str().into(),
-            Subject::Standalone { id, .. } => id.as_str().into(),
-            Subject::User(user) => name_in_account(user),
+            Subject::Standalone { id, .. } => unlike_root(id.as_str().into()),
+            Subject::User(user) => unlike_root(name_in_account(user)),
             Subject::Role(role) => format!("role/{}", name_in_account(role)).into(),
         })
     }
@@ -184,6 +187,15 @@ fn name_in_account(entity: &Entity) -> Cow<'_, str> {
         entity.name.as_str().into()
     } else {
         format!("{}/{}", entity.account.owner.as_str(), entity.name).into()
+    }
+}
+
+/// Returns the short name of a user in a form that differs from that of the cluster's root user.
+fn unlike_root(name: Cow<'_, str>) -> Cow<'_, str> {
+    if name == ROOT_NAME {
+        "user/root".into()
+    } else {
+        name
     }
 }
 

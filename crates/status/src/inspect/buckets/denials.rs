@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use cairn_admin_api::printable::{self, AWS_CLI, quote};
+use cairn_admin_api::printable::{self, AWS_CLI, operand, option, quote};
 use cairn_admin_api::status::{Finding, FindingKind};
 use cairn_admin_api::units::Time;
 use cairn_cluster_client::{Buckets, QueryError};
@@ -236,9 +236,9 @@ impl<'a> PolicyRecord<'a> {
                 document,
                 attachment: Attachment::LaxIdentity,
                 command: format!(
-                    "{iam} put-{kind}-policy --{kind}-name {} --policy-name {} --policy-document file://",
-                    quote(name),
-                    quote(&policy)
+                    "{iam} put-{kind}-policy {} {} --policy-document file://",
+                    option(&format!("--{kind}-name"), name),
+                    option("--policy-name", &policy)
                 ),
             };
             permissions.inline().into_iter().map(stored).collect()
@@ -260,21 +260,28 @@ impl<'a> PolicyRecord<'a> {
                     title: format!("the trust policy of role {title}"),
                     document: directory.trust_document(role),
                     attachment: Attachment::Trust,
-                    command: format!("{iam} update-assume-role-policy --role-name {} --policy-document file://", quote(name)),
+                    command: format!("{iam} update-assume-role-policy {} --policy-document file://", option("--role-name", name)),
                 });
                 policies
             }
             Self::User(user) => {
                 let mut policies = inline("user", &user.permissions);
-                policies.extend(key_policies(user));
+                policies.extend(key_policies(user, directory));
                 policies
             }
         }
     }
 }
 
-fn key_policies(user: &User) -> impl Iterator<Item = StoredPolicy> {
-    user.key_terms.iter().filter_map(|(key, terms)| {
+fn key_policies(user: &User, directory: &Directory) -> impl Iterator<Item = StoredPolicy> {
+    let Entity { account, name, .. } = &user.entity;
+    // The bare name of another account's user may be that of a user of the default account.
+    let holder = if account == DEFAULT_ACCOUNT && !name.starts_with('-') {
+        name.clone()
+    } else {
+        directory.arn(user)
+    };
+    user.key_terms.iter().filter_map(move |(key, terms)| {
         let name = Some(&terms.name).filter(|name| !name.is_empty());
         let name = name.map(|name| format!(" --name={}", quote(name)));
         let end = terms
@@ -286,8 +293,8 @@ fn key_policies(user: &User) -> impl Iterator<Item = StoredPolicy> {
             attachment: Attachment::LaxIdentity,
             command: format!(
                 "cairn admin access-key delete {} && cairn admin access-key create {}{}{} --policy-file ",
-                quote(key),
-                quote(&user.entity.name),
+                operand(key),
+                quote(&holder),
                 name.unwrap_or_default(),
                 end.unwrap_or_default()
             ),
