@@ -251,6 +251,7 @@ pub struct Gateway {
     feed_watches: Arc<Slots>,
     /// Slots for MinIO's streams of events.
     event_streams: Slots,
+    open_traces: minio::OpenTraces,
     /// Slots for calls of IAM and SNS.
     identity_calls: Slots,
     /// `None` if a setting turns MinIO's APIs off.
@@ -315,6 +316,7 @@ impl Gateway {
             notifier: services.notifier,
             feed_watches: Arc::new(ops::change_feed::watch_slots()),
             event_streams: ops::event_stream::slots(),
+            open_traces: minio::OpenTraces::default(),
             identity_calls: query_api::slots(),
             minio: None,
             write_observer: None,

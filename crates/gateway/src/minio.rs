@@ -16,6 +16,7 @@ use http::request::Parts;
 use crate::Gateway;
 use crate::api_error::ApiError;
 use crate::local_call::is_local;
+pub(crate) use trace::OpenTraces;
 
 /// Starts of the paths of MinIO's own APIs.
 const ADMIN_PATHS: [&str; 2] = ["/minio/admin/v3/", "/minio/admin/v4/"];

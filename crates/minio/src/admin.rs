@@ -40,7 +40,7 @@ use input::Input;
 use scope::Scope;
 pub use table::AdminAction;
 use table::Handler;
-pub use trace::{StartTrace, TraceLine, TraceLines, TraceOptions};
+pub use trace::{StartTrace, TraceAudience, TraceLine, TraceLines, TraceOptions};
 
 /// Maximum length of a request's body, as in MinIO.
 pub const BODY_LEN_MAX: usize = 262_272;

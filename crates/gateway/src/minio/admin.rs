@@ -181,9 +181,10 @@ impl Gateway {
         if !signer.credential.identity.is_root {
             self.minio_api().await?;
         }
-        let pieces = api.trace(&call).await?;
+        self.open_traces.end_denied().await;
+        let lines = api.trace(&call).await?;
         let caller = (action, Arc::clone(&signer));
-        Ok(self.trace_response(api, caller, (&parts.headers, origin), pieces))
+        Ok(self.trace_response(api, caller, (&parts.headers, origin), lines))
     }
 }
 

@@ -7,8 +7,9 @@ use crate::script::{ACCOUNT, call, listed, run, texts};
 
 #[test]
 fn new_name_of_a_user_cannot_look_like_an_option() {
+    let iam = Iam::start();
     run(
-        &Iam::start(),
+        &iam.root,
         "CreateUser UserName=--help -> 400 ValidationError
          CreateUser UserName=a-
          UpdateUser UserName=a- NewUserName=-h -> 400 ValidationError",

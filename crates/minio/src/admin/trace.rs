@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_identity::{DEFAULT_ACCOUNT, User};
+use cairn_identity::{DEFAULT_ACCOUNT, Directory, Signer};
 use cairn_runtime::slots::Slots;
 use cairn_s3::query::Query;
 use futures::StreamExt;
@@ -26,7 +26,7 @@ const TRACES_PER_USER_MAX: u32 = 4;
 const S3_TYPE: u64 = 1 << 2;
 
 /// White space between two documents, which clients skip.
-const KEEP_ALIVE: &[u8] = b" ";
+const KEEP_ALIVE: &str = " ";
 
 /// Function that starts a trace of all gateways; `None` if too many are running. The stream has an item at least
 /// every three seconds, which is `None` if there is nothing to report.
@@ -53,21 +53,68 @@ pub struct TraceLine {
     pub json: String,
 }
 
+/// Caller of a trace, by the requests that the caller may see.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TraceAudience {
+    /// The root user, who sees all requests.
+    Root,
+    /// User of the store's only account, who also sees the requests without a valid signature.
+    OnlyAccount,
+    /// User who sees only the requests that are signed in the default account.
+    OwnAccount,
+}
+
+impl TraceAudience {
+    /// Returns the audience at present. Without a `directory`, the store may have other accounts.
+    pub fn of(signer: &Signer, directory: Option<&Directory>) -> Self {
+        let has_one_account = |directory: &Directory| {
+            let mut entries = directory.accounts().entries().iter();
+            !entries.any(|entry| entry.account.is_account_root)
+        };
+        if signer.credential.identity.is_root {
+            Self::Root
+        } else if directory.is_some_and(has_one_account) {
+            Self::OnlyAccount
+        } else {
+            Self::OwnAccount
+        }
+    }
+
+    /// Returns the piece of the body for these lines, with white space in place of the hidden ones.
+    pub fn piece(self, lines: &[Option<TraceLine>]) -> Bytes {
+        let mut piece = String::new();
+        for line in lines {
+            let visible = line.as_ref().filter(|line| self.may_see(line));
+            piece.push_str(visible.map_or(KEEP_ALIVE, |line| &line.json));
+        }
+        piece.into()
+    }
+
+    fn may_see(self, line: &TraceLine) -> bool {
+        match &line.principal {
+            _ if self == Self::Root => true,
+            // Ceph's dialect leaves the number of the default account out.
+            Some(arn) => matches!(arn.split(':').nth(4), Some(DEFAULT_ACCOUNT | "")),
+            None => self == Self::OnlyAccount,
+        }
+    }
+}
+
 /// Creates the slots for open traces.
 pub(super) fn slots() -> Slots {
     Slots::new(TRACES_MAX, TRACES_PER_USER_MAX)
 }
 
 impl AdminApi {
-    /// Authorizes a trace, and returns its body, which has a piece at least every three seconds. Only the root gets
-    /// requests that may belong to other accounts. The caller must end the body once [`Self::permits`] fails.
+    /// Authorizes a trace, and returns the lines of all accounts, which hold its slot. The caller must pass them through
+    /// the present [`TraceAudience`], and drop them once [`Self::permits`] fails.
     ///
     /// # Errors
     /// See [`super::AdminError`].
     pub fn trace<'a>(
         &'a self,
         call: &'a Call<'a>,
-    ) -> BoxFuture<'a, Result<BoxStream<'static, Bytes>>> {
+    ) -> BoxFuture<'a, Result<TraceLines>> {
         Box::pin(async move {
             let directory = self.identities.latest().await?;
             Scope::authorize(&self.identities, call, &directory, &Input::default())?;
@@ -76,21 +123,10 @@ impl AdminApi {
             let slot = self.traces.try_take(&call.signer.claimant());
             let slot = slot.ok_or_else(error::busy)?;
             let lines = (self.start_trace)(options).ok_or_else(error::busy)?;
-            let is_root = call.signer.credential.identity.is_root;
-            let is_only_account = directory
-                .all::<User>()
-                .all(|user| user.entity.account == DEFAULT_ACCOUNT);
-            let is_visible = move |line: &TraceLine| match &line.principal {
-                // Ceph's dialect leaves the number of the default account out.
-                Some(arn) => is_root || matches!(arn.split(':').nth(4), Some(DEFAULT_ACCOUNT | "")),
-                None => is_root || is_only_account,
-            };
-            let pieces = lines.scan(slot, move |_, line| {
-                let line = line.filter(|line| selects_requests && is_visible(line));
-                let keep_alive = Bytes::from_static(KEEP_ALIVE);
-                future::ready(Some(line.map_or(keep_alive, |line| line.json.into())))
+            let selected = lines.scan(slot, move |_, line| {
+                future::ready(Some(line.filter(|_| selects_requests)))
             });
-            Ok(pieces.boxed())
+            Ok(selected.boxed())
         })
     }
 }
