@@ -292,7 +292,7 @@ fn mc_gets_the_original_of_a_grant_unless_that_would_allow_more() {
 }
 
 #[test]
-fn only_a_translated_policy_that_comes_back_unchanged_is_a_failed_withdrawal() {
+fn withdrawal_has_failed_if_it_leaves_the_translated_grants() {
     let mut public = statement("Allow s3:GetObject data/*");
     public["Principal"] = json!({"AWS": ["*"]});
     let original = json!({"Statement": [&public]}).to_string();
@@ -305,13 +305,15 @@ fn only_a_translated_policy_that_comes_back_unchanged_is_a_failed_withdrawal() {
 
     extended["Statement"].as_array_mut().unwrap().push(public);
     let extended = extended.to_string();
-    for (before, after) in [
-        (&stored, &extended),
-        (&extended, &extended),
-        (&extended, &stored),
-        (&original, &original),
+    for (before, after, has_failed) in [
+        (&extended, &extended, true),
+        (&extended, &stored, true),
+        (&stored, &extended, false),
+        (&extended, &original, false),
+        (&original, &original, false),
     ] {
-        assert!(!is_failed_withdrawal(before, after), "{before} {after}");
+        let found = is_failed_withdrawal(before, after);
+        assert_eq!(found, has_failed, "{before} {after}");
     }
 }
 

@@ -236,10 +236,15 @@ impl Compatibility {
         self.mode.tolerates_canned_acls() || self.drops_acls_of_uploads()
     }
 
-    /// Whether the client gets a translated bucket policy in a form that `mc anonymous` can edit,
-    /// and an error if that command fails to withdraw a grant.
+    /// Whether the client gets a translated bucket policy in a form that `mc anonymous` can edit.
     pub const fn adapts_policy_to_mc(self) -> bool {
-        self.client.is_mc && self.has_minio_bucket()
+        self.client.may_be_mc && self.has_minio_bucket()
+    }
+
+    /// Whether the client gets an error if `mc anonymous` fails to withdraw a translated grant. A
+    /// bucket keeps such grants when it is made an ordinary one.
+    pub const fn reports_failed_withdrawals(self) -> bool {
+        self.client.may_be_mc
     }
 
     /// Whether deleting a missing version succeeds if its id is another server's. In an imported

@@ -20,7 +20,9 @@ use super::{OperationContext, OperationResult, with_index};
 use crate::api_error::ApiError;
 use crate::identities::{Identities, search_directory};
 use crate::request_body::RequestBody;
-use crate::rules::BucketRules;
+
+const STAYS_PUBLIC: &str = "The policy was stored, but the bucket stays public: `mc anonymous set` cannot withdraw its \
+                            imported grants. Run `cairn admin bucket private BUCKET`, or edit the policy in the console.";
 
 /// Returns the bucket policy, byte for byte as it was stored. Only `mc` gets one from MinIO in a form that it can edit.
 pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
@@ -60,13 +62,18 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     }
     let engine = context.engine();
     engine.buckets().require_format(policy.min_format()).await?;
+    let stays_public = leaves_translated_grants(context, &text).await?;
     let index = bucket_settings::change(context, |rules| {
         let checked = rules.public_access.check_policy(&policy);
         checked.map_err(|_| ApiError::from(Code::AccessDenied))?;
-        refuse_failed_withdrawal(context, rules, &text)?;
         Ok(SettingChange::Policy(Some(stored.clone())))
-    });
-    Ok(with_index(index.await?, bucket_policy_stored()))
+    })
+    .await?;
+    // The error follows the change, so that the grants which `mc` could withdraw are gone.
+    if stays_public {
+        return Err(S3Error::with_message(Code::InvalidBucketState, STAYS_PUBLIC).into());
+    }
+    Ok(with_index(index, bucket_policy_stored()))
 }
 
 /// Removes the bucket policy. Succeeds if there is none.
@@ -89,21 +96,18 @@ pub(super) async fn status(context: OperationContext<'_>) -> OperationResult {
     Ok(with_index(current.index, response))
 }
 
-/// Keeps `mc` from reporting an imported bucket as private while it stays public.
-fn refuse_failed_withdrawal(
+/// Returns whether `mc` would report success for a withdrawal after which an imported bucket stays public.
+async fn leaves_translated_grants(
     context: OperationContext<'_>,
-    rules: &BucketRules,
     sent: &str,
-) -> Result<(), S3Error> {
-    if context.compatibility().adapts_policy_to_mc()
-        && let Some(stored) = &rules.settings.policy
-        && is_failed_withdrawal(&String::from_utf8_lossy(stored.text.text()), sent)
-    {
-        let message = "The bucket stays public: `mc anonymous set` cannot withdraw the grants of this imported policy. \
-                       Edit the policy in the console, or remove it with `aws s3api delete-bucket-policy`.";
-        return Err(S3Error::with_message(Code::InvalidBucketState, message));
+) -> Result<bool, ApiError> {
+    if !context.compatibility().reports_failed_withdrawals() {
+        return Ok(false);
     }
-    Ok(())
+    let current = bucket_settings::read(context).await?;
+    let stored = current.value.settings.policy.as_ref();
+    let stored = stored.map(|policy| String::from_utf8_lossy(policy.text.text()));
+    Ok(stored.is_some_and(|stored| is_failed_withdrawal(&stored, sent)))
 }
 
 /// Decodes a policy from UTF-8 or UTF-16. The policy is stored as UTF-8 without a byte-order mark.

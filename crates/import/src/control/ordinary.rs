@@ -54,7 +54,7 @@ const CHANGES: [(Decision, &str); 6] = [
 const UNSIGNED_UPLOADS: &str = "Clients may upload without a signature, and their multipart uploads would fail. Give them \
                                 keys or presigned URLs, and withdraw the public right to write.";
 
-const TRANSLATED_GRANTS: &str = "The policy has public grants from MinIO, so `mc anonymous set private` would report success \
+const TRANSLATED_GRANTS: &str = "The policy has public grants from MinIO, so `mc anonymous set private` would fail \
                                  while the bucket stays public. To prevent that, run `mc anonymous set` on this server \
                                  with the bucket's present permission, such as `download`, while it behaves like its \
                                  source. Or replace the policy in the console with one of your own.";

@@ -3,6 +3,8 @@
 //! `mc` passes over statements with conditions or actions that it has not written, as all translated ones have. It
 //! would send the public grants back, and then report the bucket as private.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::actions::is_added;
@@ -50,21 +52,23 @@ fn original_grant(translated: &Value) -> Option<Value> {
     is_plain.then(|| statement.into())
 }
 
-/// Whether `mc` has sent back a policy unchanged whose grants are all translated ones, which it cannot withdraw.
+/// Whether `mc` has tried to withdraw grants, but has passed over translated ones: it has added nothing, and has removed
+/// at most grants of its own.
 #[must_use]
 pub fn is_failed_withdrawal(stored: &str, sent: &str) -> bool {
     let parse = |text| source::parse(text, true, &mut Changes::default());
     let (Ok(stored), Ok(sent)) = (parse(stored), parse(sent)) else {
         return false;
     };
-    let mut grants = sent
-        .iter()
-        .filter(|statement| !statement.is_denial)
-        .peekable();
-    grants.peek().is_some()
-        && grants.all(is_translated)
-        && sent.iter().all(|statement| stored.contains(statement))
-        && stored.iter().all(|statement| sent.contains(statement))
+    let removed = stored.iter().filter(|statement| !sent.contains(statement));
+    let removed: Vec<&Statement> = removed.collect();
+    let is_own_grant = |statement: &&Statement| !statement.is_denial && !is_translated(statement);
+    let is_withdrawal =
+        removed.iter().all(is_own_grant) && sent.iter().all(|statement| stored.contains(statement));
+    let grants = || sent.iter().filter(|statement| !statement.is_denial);
+    // On MinIO, too, `mc` leaves a grant with other conditions, so that counts only if nothing else was to be withdrawn.
+    let had_no_choice = removed.is_empty() && grants().count() > 0 && grants().all(is_translated);
+    is_withdrawal && (had_no_choice || grants().any(is_translated_plain_grant))
 }
 
 /// Whether a policy has a translated grant, which `mc` passes over unless it gets the result of [`policy_for_mc`].
@@ -77,5 +81,14 @@ pub fn has_translated_grant(stored: &str) -> bool {
 
 fn is_translated(statement: &Statement) -> bool {
     let equal = statement.conditions.get("StringEquals");
-    equal.is_some_and(|keys| keys.contains_key(PRINCIPAL_TYPE))
+    let types = equal.and_then(|keys| keys.get(PRINCIPAL_TYPE));
+    types.is_some_and(|types| types.contains("Anonymous"))
+}
+
+/// Whether a translated grant had no condition on MinIO, or only one on the prefix of a listing.
+fn is_translated_plain_grant(grant: &Statement) -> bool {
+    let mut keys = grant.conditions.values().flat_map(BTreeMap::keys);
+    is_translated(grant)
+        && grant.conditions.len() == 1
+        && keys.all(|key| key == PRINCIPAL_TYPE || key == "s3:prefix")
 }

@@ -15,8 +15,8 @@ pub const IMPORT_USER_AGENT: &str = "cairn-import";
 pub(super) struct Client {
     /// One of MinIO's SDKs, or a program that is built on one.
     pub(super) is_minio_sdk: bool,
-    /// MinIO's command line, under one of its two names.
-    pub(super) is_mc: bool,
+    /// Program that adds its name to that of MinIO's SDK for Go. `mc` adds the name of its file, which can be any.
+    pub(super) may_be_mc: bool,
     /// Mountpoint for Amazon S3.
     pub(super) is_mountpoint: bool,
     /// Import of a Cairn.
@@ -32,13 +32,18 @@ impl Client {
         let texts = || values.iter().map(text);
         Self {
             is_minio_sdk: first.as_bytes().starts_with(b"MinIO "),
-            is_mc: text(first).is_some_and(|text| text.contains(" mc/") || text.contains(" mcli/"))
-                && first.as_bytes().is_ascii(),
+            may_be_mc: names_program_after_go_sdk(first),
             is_mountpoint: texts().flatten().any(|text| text.contains("mountpoint-s3"))
                 && texts().all(|text| text.is_some()),
             is_import: first == IMPORT_USER_AGENT,
         }
     }
+}
+
+fn names_program_after_go_sdk(value: &HeaderValue) -> bool {
+    let words = value.as_bytes().split(|byte| *byte == b' ');
+    let mut from_sdk = words.skip_while(|word| !word.starts_with(b"minio-go/"));
+    from_sdk.nth(1).is_some()
 }
 
 fn text(value: &HeaderValue) -> Option<&str> {

@@ -5,11 +5,14 @@ use super::*;
 const MC: &str = "MinIO (linux; amd64) minio-go/v7.0.83 mc/RELEASE.2025-01-17T23-25-50Z";
 
 /// Clients by their labels in `TABLE`, each with its `User-Agent`.
-const CLIENTS: [(&str, &str); 7] = [
+const CLIENTS: [(&str, &str); 10] = [
     ("other", "aws-cli/2.22.0 md/MinIO ua/2.0"),
     ("minio-sdk", "MinIO (Linux; x86_64) minio-py/7.2.15"),
     ("minio-sdk mc", MC),
     ("minio-sdk mc", "MinIO (linux) minio-go/v7 mcli/DEVELOPMENT"),
+    ("minio-sdk mc", "MinIO (windows) minio-go/v7 mc.exe/RELEASE"),
+    ("minio-sdk mc", "MinIO (linux) minio-go/v7 m\u{e9} c/1"),
+    ("minio-sdk", "MinIO (linux; amd64) minio-go/v7.0.83"),
     ("mountpoint", "mountpoint-s3/1.19.0 mountpoint-s3-client"),
     ("import", "cairn-import"),
     ("other", "cairn-import/2"),
@@ -69,6 +72,7 @@ const TABLE: &[(Decision, &str)] = &[
     (Compatibility::drops_acls_of_uploads, "with-acls"),
     (Compatibility::accepts_private_acl, "drop-in with-acls"),
     (Compatibility::adapts_policy_to_mc, "mc+from-minio"),
+    (Compatibility::reports_failed_withdrawals, "mc"),
     (Compatibility::accepts_missing_foreign_versions, "imported"),
 ];
 

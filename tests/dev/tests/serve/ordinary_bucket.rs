@@ -14,7 +14,8 @@ use crate::fixture::{BUCKET, one_disk_server, runtime};
 const LIKE_MINIO: [u16; 6] = [200, 404, 200, 200, 200, 200];
 const ORDINARY: [u16; 6] = [400, 403, 403, 400, 400, 400];
 
-const MC: &str = "MinIO (linux; amd64) minio-go/v7.0.83 mc/RELEASE.2025-01-17T23-25-50Z";
+/// `mc` sends the name of its file.
+const MC: &str = "MinIO (windows; amd64) minio-go/v7.0.83 mc.exe/RELEASE.2025-01-17T23-25-50Z";
 
 fn bucket(method: &'static str) -> Request {
     Request::new(method, format!("/{BUCKET}"))
@@ -166,8 +167,12 @@ fn bucket_needs_a_finished_import_and_a_policy_that_mc_can_withdraw() {
     // `mc anonymous set` reads the policy, and stores it again.
     let root = server.root();
     let by_mc = |method| bucket(method).query("policy", "").header("user-agent", MC);
-    root.send(by_mc("PUT").body(root.send(by_mc("GET")).text()))
-        .ok();
+    let store_again = || root.send(by_mc("PUT").body(root.send(by_mc("GET")).text()));
+    make_ordinary(&server, "--force", 0);
+    let failure = store_again().text();
+    assert!(failure.contains("the bucket stays public"), "{failure}");
+    make_ordinary(&server, "--undo", 0);
+    store_again().ok();
     let done = make_ordinary(&server, "", 0);
     assert!(done.contains("is now an ordinary bucket"), "{done}");
     assert_eq!(root.send_as_is(object("GET", "key")).text(), "content");
