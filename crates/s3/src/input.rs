@@ -33,6 +33,7 @@ mod versions;
 
 pub use acl::{
     AclInput, GrantSource, PutBucketAclInput, PutObjectAclInput, parse_canned, resolve_grants,
+    without_empty_grants,
 };
 pub use attributes::{ObjectAttribute, ObjectAttributesInput};
 pub use buckets::{CreateBucketInput, ListBucketsInput};

@@ -241,8 +241,12 @@ fn add_headers(context: &mut Context, headers: &HeaderMap, operation: Operation)
         .filter(|(_, operations)| operations.contains(&operation))
         .flat_map(|(names, _)| *names);
     for name in applied.chain(&["x-amz-content-sha256"]) {
+        let mut text = text(headers, name).unwrap_or_default();
+        if name.starts_with("x-amz-grant-") {
+            text = cairn_s3::input::without_empty_grants(&text);
+        }
         // Operations ignore or reject an empty value.
-        if let Some(text) = text(headers, name).filter(|text| !text.is_empty()) {
+        if !text.is_empty() {
             context.add_text(&format!("s3:{name}"), &text);
         }
     }
@@ -464,6 +468,21 @@ mod tests {
         }
         assert_eq!(context.get("s3:RequestObjectTagKeys").len(), 2);
         assert!(context.get("s3:prefix").is_empty());
+    }
+
+    #[test]
+    fn empty_items_of_a_grant_header_do_not_count() {
+        for (values, expected) in [
+            (&["id=1,"][..], Some("id=1")),
+            (&["id=1", ""], Some("id=1")),
+            (&[", id=1,, id=\",\""], Some("id=1, id=\",\"")),
+            (&[" , "], None),
+        ] {
+            let headers = values.iter().map(|value| ("x-amz-grant-read", *value));
+            let context = context(ANONYMOUS, "/bucket/key", &headers.collect::<Vec<_>>());
+            let found = text(&context, "s3:x-amz-grant-read");
+            assert_eq!(found.as_deref(), expected, "{values:?}");
+        }
     }
 
     #[test]

@@ -202,15 +202,20 @@ fn header_grants(request: &Request<'_>) -> Result<Vec<NamedGrant>, S3Error> {
     Ok(grants)
 }
 
-/// Splits a header at commas outside quotes. Empty items are skipped.
+/// Returns a header `x-amz-grant-*` without its empty items, which grant nothing.
+pub fn without_empty_grants(text: &str) -> String {
+    let items: Vec<&str> = split_outside_quotes(text).collect();
+    items.join(",").trim().to_owned()
+}
+
+/// Splits a header at commas outside quotes. Blank items are skipped, and the others keep their spaces.
 fn split_outside_quotes(text: &str) -> impl Iterator<Item = &str> {
     let mut is_quoted = false;
     text.split(move |letter| {
         is_quoted ^= letter == '"';
         letter == ',' && !is_quoted
     })
-    .map(str::trim)
-    .filter(|item| !item.is_empty())
+    .filter(|item| !item.trim().is_empty())
 }
 
 /// Parses `id="…"`, `emailAddress="…"` or `uri="…"`. The quotes are optional.
