@@ -129,6 +129,15 @@ impl Pass<'_> {
                     ),
                 )
             }
+            // OpenShift lets only those change the owners of a Secret who may delete it.
+            ApiError::Refused { message, .. } if message.contains("cannot set an ownerRef") => {
+                Problem::new(
+                    Reason::SecretNotWritten,
+                    format!(
+                        "the Secret {name} has lost its owner, as after a restore: delete it, and the controller creates it again"
+                    ),
+                )
+            }
             ApiError::Refused {
                 status: code,
                 message,
