@@ -170,7 +170,10 @@ pub(super) fn removal(
     };
     Some(match &access.source {
         AccessSource::Owner if is_operator && who.kind == PersonKind::User => {
-            format!("cairn admin user set --suspended true {}", operand(&who.name))
+            format!(
+                "cairn admin user set --suspended true {}",
+                operand(&who.name)
+            )
         }
         AccessSource::Root | AccessSource::Owner => return None,
         AccessSource::InlinePolicy {

@@ -111,10 +111,7 @@ impl AdminApi {
     ///
     /// # Errors
     /// See [`super::AdminError`].
-    pub fn trace<'a>(
-        &'a self,
-        call: &'a Call<'a>,
-    ) -> BoxFuture<'a, Result<TraceLines>> {
+    pub fn trace<'a>(&'a self, call: &'a Call<'a>) -> BoxFuture<'a, Result<TraceLines>> {
         Box::pin(async move {
             let directory = self.identities.latest().await?;
             Scope::authorize(&self.identities, call, &directory, &Input::default())?;

@@ -24,7 +24,10 @@ impl AuditEntry<'_> {
     /// Returns one line without its line feed, and without characters that a terminal obeys.
     pub(super) fn to_json(&self) -> Bytes {
         let json = serde_json::to_string(self).expect("all keys are strings");
-        printable::json(&json).into_bytes().into_boxed_slice().into()
+        printable::json(&json)
+            .into_bytes()
+            .into_boxed_slice()
+            .into()
     }
 }
 

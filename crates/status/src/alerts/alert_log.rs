@@ -122,7 +122,12 @@ impl AlertLog {
         short.shorten_texts();
         short.entries.sort_by_key(|entry| {
             let is_outage = entry.class == Class::Outage;
-            (!entry.is_open(), !entry.is_problem(), !is_outage, entry.class)
+            (
+                !entry.is_open(),
+                !entry.is_problem(),
+                !is_outage,
+                entry.class,
+            )
         });
         loop {
             json = encode(&short);

@@ -153,7 +153,9 @@ impl Key {
 impl Observation {
     /// Makes the description of one finding stand for `count` of its kind. It is worse each time that number doubles.
     fn sum_up(&mut self, count: usize) {
-        self.degree = count.checked_ilog2().and_then(|steps| steps.try_into().ok());
+        self.degree = count
+            .checked_ilog2()
+            .and_then(|steps| steps.try_into().ok());
         if count > 1 {
             self.alert.about = format!("{count} cases");
             self.alert.message += " `cairn admin status --all` lists the other cases.";
@@ -325,7 +327,8 @@ mod tests {
             status.findings.clear();
             for kind in CAUSED_BY_USERS {
                 assert!(kind.is_warning(), "{kind:?}");
-                let finding = |number: u8| kind.about(Subject::Place(format!("a/{number}")), "wrong");
+                let finding =
+                    |number: u8| kind.about(Subject::Place(format!("a/{number}")), "wrong");
                 status.findings.extend((0..count).map(finding));
             }
             let observations = observe(&status, Timestamp::default());
