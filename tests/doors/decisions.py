@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from client import ANONYMOUS, Client, Refused
+from client import ANONYMOUS, Client, Refused, content_md5
 from door import Door, Entry, Need
 from entries import s3
 from store import ACCOUNT, KMS_KEY, MANAGER, Statement, Store, allow, deny, unique
@@ -261,3 +261,33 @@ def check_manager(store: Store) -> Iterator[str]:
     untag = administrator.action("iam:UntagUser", UserName=name, **{"TagKeys.member.1": "aws:cairn:manager"})
     if untag.reply().status != 400:
         yield "an administrator can take a user from its manager"
+
+
+def check_preflight(store: Store) -> Iterator[str]:
+    """A preflight gets the same answer for a private object as for a missing one."""
+    visit = Visit(store)
+    visit.create_bucket()
+    visit.stock()
+    rule = "<CORSRule><AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod></CORSRule>"
+    store.root.configure(visit.name, "cors", f"<CORSConfiguration>{rule}</CORSConfiguration>")
+    headers = {"origin": "http://example.com", "access-control-request-method": "GET"}
+    keys = visit.source, visit.new_source()
+    replies = [visit.client.request("OPTIONS", visit.path(key), None, headers).send() for key in keys]
+    if len({(reply.status, tuple(reply.headers), reply.body) for reply in replies}) > 1:
+        yield "a preflight reveals whether an object exists"
+
+
+def check_log_target(store: Store) -> Iterator[str]:
+    """A user cannot direct a log into another account's bucket, or into one in which the user must not write."""
+    visit, target, denied = Visit(store), Visit(store), Visit(store)
+    for place in visit, target, denied:
+        place.create_bucket()
+    foreign = unique("foreign")
+    store.add_account(foreign).request("PUT", foreign).send()
+    visit.keys = store.add_user(visit.name, allow("s3:*"), deny("s3:PutObject", on_objects(denied)))
+    for bucket, is_allowed in (foreign, False), (denied.name, False), (target.name, True):
+        rule = f"<LoggingEnabled><TargetBucket>{bucket}</TargetBucket><TargetPrefix/></LoggingEnabled>"
+        document = f"<BucketLoggingStatus>{rule}</BucketLoggingStatus>".encode()
+        reply = visit.client.request("PUT", visit.name, {"logging": ""}, content_md5(document), document).reply()
+        if (reply.status == 200) != is_allowed:
+            yield f"a log into {bucket} gets {reply.status}"

@@ -4,8 +4,9 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 
+from door import Door
 from paths import REPOSITORY
-from table import DOORS
+from table import DOORS, NO_INPUT
 
 SLOTS = r"\bSlots::new\("
 
@@ -44,6 +45,14 @@ def enumerations() -> dict[str, set[str]]:
     }
 
 
+def has_case(door: Door) -> bool:
+    """Returns whether cases are generated for a door, or one of its reasons names a file or a check that exists."""
+    names = re.findall(r"`(\w+\.py|check_\w+)`", f"{door.span} {door.like} {door.hoard}")
+    files = {path.name for path in REPOSITORY.glob("tests/doors/*.py")}
+    existing = files | find(r"def (check_\w+)", "tests/doors/*.py")
+    return bool(door.enter or door.carry or existing.intersection(names))
+
+
 def check_table() -> Iterator[str]:
     in_product = {(kind, name) for kind, names in enumerations().items() for name in names}
     in_table = Counter((kind, name) for door in DOORS for kind, names in door.covers.items() for name in names.split())
@@ -57,3 +66,5 @@ def check_table() -> Iterator[str]:
     for door in DOORS:
         if "" in (door.span, door.like, door.hoard, *door.differs.values()):
             yield f"{door.name}: a case that is left out needs a reason"
+        if not has_case(door) and door.like != NO_INPUT:
+            yield f"{door.name} has no case, which is allowed only if no user's input reaches it"

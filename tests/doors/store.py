@@ -3,6 +3,7 @@
 import functools
 import itertools
 import json
+import re
 import subprocess
 import threading
 from collections.abc import Iterator
@@ -64,7 +65,7 @@ class OutsideHandler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
         with self.server.lock:
-            self.server.events += body.decode()
+            self.server.events += f"{body.decode()}\n"
             self.server.key_requests += self.path.startswith("/v1/transit/")
         self.send_response(404 if self.path.startswith("/v1/") else 200)
         self.send_header("content-length", "0")
@@ -89,7 +90,7 @@ def serving(server: ThreadingHTTPServer) -> Iterator[Any]:
 class Store(DevServer):
     """`cairn serve` with every door open."""
 
-    def __init__(self, home: Path, outside: Outside) -> None:
+    def __init__(self, home: Path, outside: Outside, disks: int = 1, **settings: object) -> None:
         self.outside = outside
         self.website = free_address()
         variables = {
@@ -103,7 +104,7 @@ class Store(DevServer):
             "CAIRN_VAULT_ADDRESS": outside.url,
             "CAIRN_VAULT_TOKEN_FILE": home / "vault.token",
         }
-        super().__init__(home, subcommand="serve", variables=variables)
+        super().__init__(home, disks=disks, subcommand="serve", variables=variables | settings)
         (home / "vault.token").touch(0o600)
         (home / "vault.token").write_text("token")
         self.root = self.client(Keys(self.access_key, self.secret_key))
@@ -131,6 +132,10 @@ class Store(DevServer):
         if statements:
             self.put_policy(name, "rights", *statements)
         return self.root.call("iam:CreateAccessKey", UserName=name).keys()
+
+    def add_account(self, name: str) -> Client:
+        """Creates an account, and returns a client of its root."""
+        return self.client(Keys(*re.findall(r"key: (\S+)", self.admin("account", "create", name))))
 
     def manage(self, **change: object) -> dict[str, Any]:
         """Applies a change as the controller of Kubernetes does, and returns its details."""

@@ -18,7 +18,8 @@ OWN_ACTIONS = "has actions of its own, which no S3 call needs"
 CARRIER = "is no request; its end is one of the ways in `ways.py`"
 STORED_ONCE = "holds no slot; its case is a policy that is too costly"
 ROOT_ONLY = "accepts only the root keys, which no policy limits and no command revokes"
-NO_CALLER = "acts for the store, and no user can start it"
+NO_RIGHT_GIVEN = "reaches only the operator, and gives no user a right"
+NO_INPUT = "acts for the store: no user can start it, or gives it a name, a rule or a document"
 NO_RIGHT = "needs no right, and reveals nothing that is stored"
 BY_ADDRESS = "has no user yet, and is shared out by address"
 ALL_ANONYMOUS = "has only anonymous callers, who count as one user"
@@ -88,7 +89,7 @@ S3 = [
     Door("reduction with a password", {}, s3.reduction_with_password, needs=SIGNED,
          span=Span.REQUEST, like=[s3.read], hoard="has the slots of a reduction"),
     Door("preflight", {"s3": "OptionsBucket OptionsObject"},
-         span=NO_RIGHT, like=NO_RIGHT, hoard=BRIEF),
+         span=NO_RIGHT, like="must reveal no object, which `check_preflight` tries", hoard=BRIEF),
 ]
 
 HELD_OPEN = [
@@ -144,13 +145,21 @@ SERVICES = [
          span="is authorized as the other calls are, and each case would cost a key derivation", like=OWN_ACTIONS,
          hoard=Hoard(services.encrypted_minio_request, 220, is_refused=True)),
     Door("MinIO's trace", {"minio": "trace", "slots": "trace"}, services.trace, needs=SERVICE,
-         span="has too few slots for cases that run at once; `minio_admin` in tests/dev revokes one", like=OWN_ACTIONS,
+         span="has too few slots for cases that run at once, so `check_traces` tries the ways in turn",
+         like="shows names that no S3 call shows, but none of another account, which `check_traces` tries",
          hoard=Hoard(services.trace_request, 10, is_refused=True)),
     Door("admin API and test controls",
          {"gateway": "NonS3Endpoint",
-          "console": """edit-user imports import start-import backups request-backup backup-points browse-backup
-              restore-backup restore-backup-step backup-settings alert-settings"""},
-         span=ROOT_ONLY, like=ROOT_ONLY, hoard=ROOT_ONLY),
+          "console": """edit-user imports import start-import backups request-backup backup-points
+              backup-settings"""},
+         span=ROOT_ONLY, like="takes and prints the names that users choose, which `check_names` tries",
+         hoard=ROOT_ONLY),
+    Door("restore of files", {"console": "browse-backup restore-backup restore-backup-step"},
+         span="must bring back no right that has ended, which `check_restores` tries",
+         like="writes into buckets whose names users can take, which `check_restores` tries", hoard=ROOT_ONLY),
+    Door("alerts", {"console": "alert-settings"},
+         span=NO_RIGHT_GIVEN, like=NO_RIGHT_GIVEN,
+         hoard="has places and turns for the warnings that users cause, which `check_alerts` tries"),
 ]
 
 PAGES = [
@@ -255,11 +264,12 @@ JOBS = [
     Door("cairn admin bucket expire", {},
          span=ROOT_ONLY, like="stores a lifecycle rule, whose reach `check_expiring_folder` tries", hoard=BY_BUCKET),
     Door("logs of a bucket", {"s3": "PutBucketLogging PostBucketLogging", "consumer": "Journal AccessLog"},
-         span=AS_ON_AWS, like="writes as the logging service, which the target's policy admits", hoard=BY_BUCKET),
+         span=AS_ON_AWS, hoard=BY_BUCKET,
+         like="writes as the logging service, only into the targets that `check_log_target` allows"),
     Door("import of buckets", {"consumer": "Import"},
          span=ROOT_ONLY, like="has the cases of `imports.py`", hoard="is tried with every door in `greed.py`"),
     Door("upkeep", {"worker": "convert abort-uploads coordinator sweep-tiers reclaim collect"},
-         span=NO_CALLER, like=NO_CALLER, hoard=NO_CALLER),
+         span=NO_INPUT, like=NO_INPUT, hoard=NO_INPUT),
 ]
 # fmt: on
 
