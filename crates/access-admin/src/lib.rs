@@ -19,6 +19,8 @@ pub mod quotas;
 pub mod users;
 
 use cairn_admin_api::{ChangeError, upgrade};
+use cairn_identity::manager;
+use cairn_policy::CanonicalId;
 use futures::future::BoxFuture;
 
 use buckets::BucketAdmin;
@@ -37,6 +39,18 @@ pub struct AccessAdmin {
 }
 
 impl AccessAdmin {
+    /// Returns the manager of the owner with this canonical id, such as a controller of Kubernetes.
+    ///
+    /// # Errors
+    /// When the identities cannot be read.
+    pub async fn manager_of(&self, owner: &str) -> Result<Option<String>, ChangeError> {
+        let directory = self.users.directory().await?;
+        let id = CanonicalId::parse(owner).ok();
+        let entry = id.and_then(|id| directory.accounts().account(&id));
+        let name = entry.and_then(|entry| manager::of_owner(&entry.account));
+        Ok(name.map(str::to_owned))
+    }
+
     /// Fails unless this metadata format or a newer one is active.
     ///
     /// # Errors

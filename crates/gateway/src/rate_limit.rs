@@ -5,6 +5,7 @@
 
 mod limiter;
 
+use cairn_identity::manager;
 use cairn_policy::Identity;
 use cairn_runtime::Tasks;
 use cairn_s3::code::Code;
@@ -21,15 +22,19 @@ impl Gateway {
         self.limits.watch(tasks);
     }
 
-    /// Counts a request toward the rate of the account that has signed it.
+    /// Counts a request toward the rate of the account that has signed it, and of the signer's namespace of Kubernetes.
     ///
     /// # Errors
     /// `SlowDown`, or the metadata is unavailable.
     pub(crate) async fn charge_account(&self, signer: Option<&Identity>) -> Result<(), ApiError> {
-        match signer {
-            Some(signer) => Ok(self.limits.charge_account(&signer.id).await?),
-            None => Ok(()),
+        let Some(signer) = signer else {
+            return Ok(());
+        };
+        // First, so that a namespace beyond its rate takes nothing from the account that all namespaces share.
+        if let Some(owner) = manager::charged_owner(signer) {
+            self.limits.charge_account(&owner).await?;
         }
+        Ok(self.limits.charge_account(&signer.id).await?)
     }
 }
 

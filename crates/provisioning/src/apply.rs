@@ -4,11 +4,11 @@
 //! then applies one entry at a time. A file that conflicts with the cluster therefore has no effect, unless
 //! another client causes the conflict between the two phases. Between them, `preview` describes what `apply` would change.
 
-mod bucket;
+pub(crate) mod bucket;
 mod forecast;
 mod grant;
 pub(crate) mod preview;
-mod principals;
+pub(crate) mod principals;
 pub(crate) mod user;
 
 use std::collections::HashSet;

@@ -8,6 +8,7 @@ mod model;
 mod owner;
 mod ownership;
 mod principal;
+mod restrictions;
 mod trust;
 
 use cairn_access_admin::AccessAdmin;

@@ -186,6 +186,25 @@ pub fn close(policy: &Value, bucket: &BucketName) -> Closing {
     }
 }
 
+/// Returns `current` with the statements of `required` in place of all that are no denials; `None` if `current` has no
+/// denial.
+pub fn with_denials_of(required: &Value, current: &Value) -> Option<Value> {
+    let (denials, _) = split(current, |statement| {
+        statement.get("Effect").is_some_and(|effect| effect == "Deny")
+    });
+    if denials.is_empty() {
+        return None;
+    }
+    let all = [statements(required), &denials].concat();
+    let is_unchanged = all.len() == statements(current).len()
+        && all.iter().all(|statement| statements(current).contains(statement));
+    Some(if is_unchanged {
+        current.clone()
+    } else {
+        with_member(current.clone(), "Statement", all.into())
+    })
+}
+
 /// Whether a policy grants anything to everybody; `false` if it is not valid.
 pub fn is_public(name: &BucketName, policy: &Value) -> bool {
     let attachment = Attachment::Bucket { name, is_lax: true };

@@ -7,7 +7,7 @@ use cairn_admin_api::ChangeError;
 use cairn_cluster_client::MutateError;
 use cairn_identity::{
     DEFAULT_ACCOUNT, Directory, EndedGrants, IdentityError, KeyPair, Kind, Permissions,
-    StoredGrant, Transaction, User,
+    StoredGrant, Transaction, User, manager,
 };
 use cairn_policy::Resource;
 use cairn_types::namespace::Refusal;
@@ -104,6 +104,7 @@ impl Grants {
                 return Err(GrantError::no_bucket(&location.bucket));
             }
             Ok(Revoked {
+                manager: self.manager_of(&who),
                 provisioned: self.provisioned_among(&removed),
                 removed,
                 remaining: self
@@ -420,6 +421,12 @@ impl Grants {
             .into_iter()
             .map(|entry| (format!("{}/{}", entry.bucket, entry.folder), entry.level))
             .collect()
+    }
+
+    fn manager_of(&self, who: &Person) -> Option<String> {
+        let directory = self.identities.last_known();
+        let holder = Holder::by_arn(&directory, &who.arn)?;
+        manager::of_principal(holder.entity()).map(str::to_owned)
     }
 }
 

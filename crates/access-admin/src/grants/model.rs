@@ -238,6 +238,9 @@ pub struct Revoked {
     pub removed: Vec<Grant>,
     /// Places of those that provisioning has given through this process, and may give again.
     pub provisioned: Vec<String>,
+    /// Manager of the person, which gives its grants again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub manager: Option<String>,
     /// All that still lets the person into the locations concerned.
     pub remaining: Access,
     /// See [`Granted::held`].

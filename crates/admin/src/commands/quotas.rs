@@ -33,6 +33,9 @@ pub struct OwnerQuota {
     pub stored_bytes: u64,
     /// Limits of the owner.
     pub quota: QuotaLimits,
+    /// Controller of Kubernetes that has created the owner, and sets some of its limits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub manager: Option<String>,
 }
 
 pub(crate) async fn edit(
@@ -45,6 +48,7 @@ pub(crate) async fn edit(
         .of(request.subject)
         .find_owner(&request.name)
         .await?;
+    let manager = admin.access.manager_of(owner.as_str()).await?;
     let edit = |quota| request.limits.apply(quota);
     let (quota, _) = admin.access.change_quota(&owner, edit).await?;
     let usage = admin.access.quotas().usage(&owner).await.map_err(|error| {
@@ -57,5 +61,6 @@ pub(crate) async fn edit(
         objects: usage.objects,
         stored_bytes: usage.bytes,
         quota: quota.into(),
+        manager,
     })
 }

@@ -128,6 +128,12 @@ pub(super) fn revoke(cli: &Cli, arguments: &RevokeArguments) -> Result<()> {
              applied: set `absent: true` in its entry"
         ));
     }
+    if let Some(manager) = &revoked.manager {
+        super::report_line(&format!(
+            "cairn: warning: the controller {manager} of Kubernetes manages {who}, and gives the grants again within \
+             seconds: change or delete its BucketAccess, or add a Deny to the bucket policy"
+        ));
+    }
     let card = Card {
         user: arguments.user.clone(),
         may_write: may_write(revoked.held),

@@ -14,7 +14,7 @@ use clap::Args;
 use super::{Cli, request};
 use crate::text::Table;
 
-#[derive(Debug, PartialEq, Eq, Args)]
+#[derive(Debug, Default, PartialEq, Eq, Args)]
 pub(crate) struct QuotaArguments {
     /// Limit on the size of all versions and of the parts of unfinished uploads, such as 10GiB.
     #[arg(long, value_name = "SIZE|none", value_parser = parse_bytes)]
@@ -52,6 +52,14 @@ pub(super) fn run(cli: &Cli, subject: Subject, name: &str, limits: &QuotaArgumen
         limits: limits.edit(),
     };
     let quota: OwnerQuota = request(cli.api.post(EDIT_PATH, &edit))?;
+    if let Some(manager) = &quota.manager
+        && *limits != QuotaArguments::default()
+    {
+        super::report_line(&format!(
+            "cairn: warning: the controller {manager} of Kubernetes undoes a change of --bytes, and of each other limit \
+             that its values name: set those in controller.namespaceLimits"
+        ));
+    }
     cli.print(&quota, || quota_table(&quota, name))
 }
 

@@ -17,7 +17,9 @@ pub(super) async fn remove_grant(context: &Context) -> Result<Response, PageErro
         return Err(PageError::conflict(text::access_list::no_grant()));
     }
     let name = format::name(&revoked.who);
-    let notice = if revoked.provisioned.is_empty() {
+    let notice = if revoked.manager.is_some() {
+        text::access_list::removed_managed(name, format::name(&location))
+    } else if revoked.provisioned.is_empty() {
         text::access_list::removed(name, format::name(&location))
     } else {
         text::access_list::removed_provisioned(name, format::name(&location))

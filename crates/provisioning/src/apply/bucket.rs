@@ -18,6 +18,9 @@ use crate::conflict::{Conflict, ProvisionError};
 use crate::declaration::bucket::BucketSpec;
 use crate::declaration::bucket::validate::{DesiredBucket, DesiredPolicy, bucket_name};
 
+/// Function that replaces or drops a change, given the settings to which the change applies.
+type Adjustment = fn(SettingChange, &BucketSettings) -> Result<Option<SettingChange>, Conflict>;
+
 /// Result of provisioning a bucket, in the format of `cairn admin provision --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketChangeResult {
@@ -47,13 +50,23 @@ pub(super) async fn apply(
     spec: &BucketSpec,
     users: &Principals,
 ) -> Result<BucketChangeResult, ProvisionError> {
+    apply_adjusted(buckets, spec, users, |change, _| Ok(Some(change))).await
+}
+
+/// Like [`apply`], but stores each change as `adjust` returns it.
+pub(crate) async fn apply_adjusted(
+    buckets: &BucketAdmin,
+    spec: &BucketSpec,
+    users: &Principals,
+    adjust: Adjustment,
+) -> Result<BucketChangeResult, ProvisionError> {
     let (mut desired, owner) = resolve(buckets.options(), spec, users)?;
     check_format(buckets, &desired).await?;
     let name = desired.name.clone();
     let mut is_created = false;
     for _ in 0..ATTEMPTS {
         let current = buckets.find(&name).await?;
-        let changes = needed_changes(buckets, &desired, owner, current.as_ref())?;
+        let needed = needed_changes(buckets, &desired, owner, current.as_ref())?;
         let Some(current) = current else {
             if buckets.create(&name, owner).await? {
                 is_created = true;
@@ -61,6 +74,10 @@ pub(super) async fn apply(
             }
             continue;
         };
+        let mut changes = Vec::new();
+        for change in needed {
+            changes.extend(adjust(change, &current.settings)?);
+        }
         if buckets.store(&current, &changes).await? {
             return Ok(match (is_created, changes.is_empty()) {
                 (true, _) => done(&name, true, format!("created bucket {name}")),

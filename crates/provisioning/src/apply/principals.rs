@@ -12,7 +12,7 @@ use crate::conflict::Conflict;
 
 /// Identities of a cluster. `Default` has only the root user.
 #[derive(Default)]
-pub(super) struct Principals {
+pub(crate) struct Principals {
     /// Standalone users and the roots of accounts, which a file can change.
     pub(super) stored: BTreeMap<CanonicalId, Account>,
     /// Source of the IAM users and roles.
@@ -20,7 +20,7 @@ pub(super) struct Principals {
 }
 
 impl Principals {
-    pub(super) fn new(directory: &Arc<Directory>) -> Self {
+    pub(crate) fn new(directory: &Arc<Directory>) -> Self {
         let accounts = directory
             .accounts()
             .entries()

@@ -6,6 +6,7 @@ use cairn_access_admin::buckets::ROOT_NAME;
 use cairn_access_admin::grants::Level;
 use cairn_access_admin::{AccessAdmin, quotas};
 use cairn_admin_api::ChangeError;
+use cairn_identity::manager::label_of;
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, PolicyHolder, Role, StoredGrant, User};
 use cairn_types::namespace::root::BucketEntry;
 use futures::future::{BoxFuture, try_join_all};
@@ -13,7 +14,8 @@ use futures::future::{BoxFuture, try_join_all};
 use super::model::{
     BucketGrant, HeldBucket, HeldKey, HeldPrincipal, Inventory, InventoryRequest, Owner, TokenTrust,
 };
-use super::ownership::{Manager, label_of};
+use super::ownership::Manager;
+use super::restrictions::has_allowing_policy;
 
 /// Maximum number of buckets that are read at the same time.
 const CONCURRENCY: usize = 16;
@@ -77,7 +79,7 @@ async fn held_buckets(
                     owner: read.bucket.owner.clone(),
                     id: read.bucket.bucket.get(),
                     settings_epoch: read.settings.epoch.get(),
-                    has_policy: read.settings.policy.is_some(),
+                    has_policy: has_allowing_policy(&read.settings),
                 });
             }
         }

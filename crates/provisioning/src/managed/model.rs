@@ -32,7 +32,8 @@ pub struct ChangeRequest {
 pub enum Change {
     /// The owner must exist with this quota.
     Owner(Owner),
-    /// The bucket must exist with these settings. Its `owner` must be one of the manager's.
+    /// The bucket must exist with these settings. Its `owner` must be one of the manager's. The
+    /// rates in its quota and the denials in its policy stay as they are.
     Bucket(Box<BucketSpec>),
     /// The user or role must exist, and have nothing else. The change is atomic, and holds on all gateways.
     Principal(PrincipalSpec),
@@ -56,7 +57,8 @@ pub struct Owner {
 pub struct PrincipalSpec {
     /// Name, by the rules of IAM.
     pub name: String,
-    /// Text of at most 256 bytes that the inventory returns, such as a namespace.
+    /// Text of at most 256 bytes that the inventory returns, such as a namespace. It also selects the owner whose
+    /// rates apply: see [`cairn_identity::manager::charged_owner`].
     pub label: String,
     /// All grants. Of several for one place, the highest level counts.
     pub grants: Vec<BucketGrant>,
@@ -159,7 +161,7 @@ pub struct HeldBucket {
     pub id: u64,
     /// Number that increases with each change of the bucket's settings.
     pub settings_epoch: u64,
-    /// Whether the bucket has a policy, such as the one for public reading.
+    /// Whether the bucket has a policy that does not only deny, such as the one for public reading.
     pub has_policy: bool,
 }
 

@@ -3,12 +3,14 @@
 use cairn_access_admin::AccessAdmin;
 use cairn_access_admin::users::{Subject, UserSpec, parse_id};
 use cairn_admin_api::ChangeError;
+use cairn_identity::manager::of_owner;
 
 use super::model::{Outcome, Owner};
-use super::ownership::{Manager, manager_of_owner};
-use crate::apply;
+use super::ownership::Manager;
+use super::restrictions;
+use crate::apply::bucket;
+use crate::apply::principals::Principals;
 use crate::conflict::ProvisionError;
-use crate::declaration::Declaration;
 use crate::declaration::bucket::BucketSpec;
 use crate::declaration::bucket::validate::bucket_name;
 
@@ -28,7 +30,7 @@ pub(super) async fn apply(
     let stored = directory.accounts().account(&account.id);
     match stored {
         Some(entry) if manager.has_owner(&entry.account) => {}
-        Some(entry) => return Ok(Outcome::in_use_by(manager_of_owner(&entry.account))),
+        Some(entry) => return Ok(Outcome::in_use_by(of_owner(&entry.account))),
         None => {
             admin
                 .users
@@ -42,7 +44,7 @@ pub(super) async fn apply(
     Ok(Outcome::applied(is_changed || stored.is_none()))
 }
 
-/// Applies the declaration of a bucket, if its owner is the manager's.
+/// Applies the declaration of a bucket, if its owner is the manager's. The administrator's restrictions stay.
 pub(super) async fn apply_bucket(
     admin: &AccessAdmin,
     manager: Manager<'_>,
@@ -56,7 +58,7 @@ pub(super) async fn apply_bucket(
         return Err(ChangeError::Refused(format!("user {owner} does not exist")));
     };
     if !manager.has_owner(&entry.account) {
-        return Ok(Outcome::in_use_by(manager_of_owner(&entry.account)));
+        return Ok(Outcome::in_use_by(of_owner(&entry.account)));
     }
     let name = bucket_name(&spec.name).map_err(ProvisionError::from)?;
     let existing = admin.grants.find_bucket(&name).await?;
@@ -64,7 +66,7 @@ pub(super) async fn apply_bucket(
         return Ok(Outcome::BucketTaken);
     }
     // This checks the owner again, in case that somebody else creates the bucket first.
-    let declaration = Declaration::Bucket(Box::new(spec.clone()));
-    let done = apply::apply(admin, &declaration).await?;
-    Ok(Outcome::applied(done.is_changed()))
+    let users = Principals::new(&directory);
+    let done = bucket::apply_adjusted(&admin.buckets, spec, &users, restrictions::keep).await?;
+    Ok(Outcome::applied(done.changed))
 }

@@ -1,19 +1,13 @@
-//! Display names and tags by which owners, users and roles belong to a manager.
+//! Marks of a manager on its owners, users and roles: see [`cairn_identity::manager`].
 //!
-//! They are stored in the write that creates their bearer, so no interruption leaves one without them. Only the
-//! root user can change the display name of an owner, and the IAM API changes no tag that begins with `aws:`.
+//! They are stored in the write that creates their bearer, so no interruption leaves one without them.
 
 use cairn_admin_api::ChangeError;
+use cairn_identity::manager::{DISPLAY_PREFIX, LABEL_TAG, MANAGER_TAG, of_owner, of_principal};
 use cairn_identity::{Entity, Tag};
 use cairn_types::account::Account;
 
 const NAME_LEN_MAX: usize = 64;
-
-/// Start of an owner's display name, which the manager's name follows.
-const DISPLAY_PREFIX: &str = "managed by ";
-
-const MANAGER_TAG: &str = "aws:cairn:manager";
-const LABEL_TAG: &str = "aws:cairn:label";
 
 /// Valid name of a manager.
 #[derive(Clone, Copy)]
@@ -41,11 +35,11 @@ impl<'a> Manager<'a> {
     }
 
     pub(super) fn has_owner(self, account: &Account) -> bool {
-        manager_of_owner(account) == Some(self.0)
+        of_owner(account) == Some(self.0)
     }
 
     pub(super) fn has_principal(self, entity: &Entity) -> bool {
-        manager_of_principal(entity) == Some(self.0)
+        of_principal(entity) == Some(self.0)
     }
 
     /// Tags a user or a role. Its other tags stay, in their order.
@@ -57,22 +51,4 @@ impl<'a> Manager<'a> {
             }
         }
     }
-}
-
-pub(super) fn manager_of_owner(account: &Account) -> Option<&str> {
-    let manager = account.display_name.strip_prefix(DISPLAY_PREFIX);
-    manager.filter(|_| !account.is_account_root)
-}
-
-pub(super) fn manager_of_principal(entity: &Entity) -> Option<&str> {
-    tag_value(entity, MANAGER_TAG)
-}
-
-pub(super) fn label_of(entity: &Entity) -> &str {
-    tag_value(entity, LABEL_TAG).unwrap_or_default()
-}
-
-fn tag_value<'a>(entity: &'a Entity, key: &str) -> Option<&'a str> {
-    let tag = entity.tags.iter().find(|tag| tag.key == key)?;
-    Some(&tag.value)
 }

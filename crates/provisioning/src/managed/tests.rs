@@ -1,14 +1,20 @@
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 
 use cairn_access_admin::buckets::QuotaLimits;
 use cairn_access_admin::grants::Level;
+use cairn_identity::manager::charged_owner;
 use cairn_identity::{DEFAULT_ACCOUNT, Role, User};
+use cairn_policy::CannedPolicy;
+use cairn_types::name::BucketName;
+use cairn_types::settings::{BucketPolicy, BucketSettings, Document, Quota, SettingChange};
+use serde_json::{Value, json};
 
 use super::{
     Applied, BucketGrant, Change, ChangeRequest, Inventory, InventoryRequest, Login, Outcome,
     Owner, PrincipalSpec, TokenTrust, change, inventory,
 };
-use crate::declaration::bucket::BucketSpec;
+use crate::declaration::bucket::{BucketSpec, PolicySpec};
 use crate::test_cluster::TestCluster;
 
 async fn send(cluster: &TestCluster, manager: &str, required: Change) -> Outcome {
@@ -186,4 +192,66 @@ async fn role_is_replaced_when_it_trusts_somebody_else() {
         ids.push(stored.entity.id.clone());
     }
     assert_ne!(ids[0], ids[1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rate_and_denials_of_the_administrator_outlast_every_change_of_a_bucket() {
+    let cluster = cluster_with_bucket().await;
+    let name = BucketName::parse("photos").unwrap();
+    let buckets = &cluster.admin.buckets;
+    // No such user exists, so the policy could not be stored again through validation.
+    let denial = json!({
+        "Effect": "Deny",
+        "Principal": {"AWS": "arn:aws:iam::000000000000:user/gone"},
+        "Action": "s3:GetObject",
+        "Resource": "arn:aws:s3:::photos/seized/*",
+    });
+    let text = json!({"Version": "2012-10-17", "Statement": denial}).to_string();
+    let limited = Quota {
+        requests_per_second: NonZeroU32::new(5),
+        ..Quota::default()
+    };
+    let restrictions = [
+        SettingChange::Quota(limited),
+        SettingChange::Policy(Some(BucketPolicy {
+            text: Document::new(text.into()).unwrap(),
+            is_owner_locked_out: false,
+        })),
+    ];
+    let current = buckets.require(&name).await.unwrap();
+    assert!(buckets.store(&current, &restrictions).await.unwrap());
+    assert!(!held(&cluster, "one").await.buckets[0].has_policy);
+
+    for (policy, statement_count) in [(CannedPolicy::Download, 3), (CannedPolicy::None, 1)] {
+        let required = BucketSpec {
+            name: "photos".to_owned(),
+            owner: Some("web".to_owned()),
+            policy: Some(PolicySpec::Canned(policy)),
+            quota: Some(owner("web").quota),
+            ..BucketSpec::default()
+        };
+        applied(&cluster, Change::Bucket(Box::new(required))).await;
+
+        let current = buckets.require(&name).await.unwrap();
+        let settings: &BucketSettings = &current.settings;
+        let bytes = Some(1 << 30);
+        assert_eq!(settings.quota, Quota { bytes, ..limited });
+        let stored: Value = serde_json::from_slice(settings.policy.as_ref().unwrap().text.text()).unwrap();
+        let statements = stored["Statement"].as_array().unwrap();
+        assert_eq!(statements.len(), statement_count);
+        assert!(statements.contains(&denial));
+        let has_policy = held(&cluster, "one").await.buckets[0].has_policy;
+        assert_eq!(has_policy, policy == CannedPolicy::Download);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_of_a_user_count_toward_the_owner_of_its_label() {
+    let cluster = TestCluster::start().await;
+    send(&cluster, "store.cluster", principal(&[], keys("KEY1", &[]))).await;
+    let directory = cluster.admin.users.directory().await.unwrap();
+    let user: &User = directory.find(DEFAULT_ACCOUNT, "app").unwrap();
+    let identity = cluster.admin.users.service().user_identity(&directory, user);
+    let charged = charged_owner(&identity.unwrap()).unwrap();
+    assert_eq!(charged.as_str(), "store.web");
 }
