@@ -1,5 +1,9 @@
-//! Client of the Kubernetes API server: complete lists, and writes of statuses, Secrets and events.
+//! Client of the Kubernetes API server: lists and watches, and writes of statuses, Secrets and events.
 
+mod objects;
+mod reading;
+
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -9,25 +13,20 @@ use cairn_remote::HttpClient;
 use cairn_types::time::Timestamp;
 use http::{Method, Request, StatusCode, Uri, header};
 use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
 use crate::names::digest;
 use crate::resource::status::{Event, Status, time_text};
 use crate::resource::{API_VERSION, Metadata, Resource, Spec};
-use crate::selection::Selection;
+
+pub(crate) use reading::Update;
 
 /// Timeout for a request. It exceeds the 10 s for which the API server waits for a webhook by default.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Number of resources per response. So many fit into [`RESPONSE_LEN_MAX`] even at etcd's limit of 1.5 MiB each.
-const PAGE_LEN: usize = 40;
-const RESPONSE_LEN_MAX: usize = 64 << 20;
-
-/// Maximum number of resources of one kind that a controller serves.
-const RESOURCES_MAX: usize = 20_000;
-
-/// Maximum number of pages of a list, which also has the resources of other controllers and namespaces.
-const PAGES_MAX: usize = 25_000;
+/// Maximum length of one object as JSON. By default, etcd stores at most 1.5 MiB.
+const OBJECT_LEN_MAX: usize = 16 << 20;
 
 /// Name of the controller in events and in `managedFields`.
 const COMPONENT: &str = "cairn-controller";
@@ -57,19 +56,16 @@ pub(crate) enum ApiError {
     Invalid(String),
 }
 
-/// Part of a list. No field has a default, so that no other response can pass for an empty list.
+/// Object of which only the version is read, because its other fields may be large.
 #[derive(Deserialize)]
-struct Page {
-    kind: String,
-    metadata: PageMetadata,
-    items: Vec<Value>,
+struct Versioned {
+    metadata: Version,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct PageMetadata {
-    r#continue: Option<String>,
-    remaining_item_count: Option<u64>,
+struct Version {
+    resource_version: String,
 }
 
 impl ApiServer {
@@ -89,39 +85,10 @@ impl ApiServer {
 
     /// Returns the start of the UID of the namespace `kube-system`.
     pub(crate) async fn cluster_id(&self) -> Result<String, ApiError> {
-        let namespace = self
+        let namespace: Value = self
             .send(Method::GET, "/api/v1/namespaces/kube-system", None)
             .await?;
         Ok(format!("{:.8}", text_at(&namespace, "/metadata/uid")?))
-    }
-
-    /// Selects among the resources of a kind that pass `is_kept`, in one snapshot. Fails unless it has seen all.
-    pub(crate) async fn list<S: Spec>(
-        &self,
-        is_kept: impl Fn(&Resource<S>) -> bool,
-    ) -> Result<Selection<S>, ApiError> {
-        let first = format!("/apis/{API_VERSION}/{}?limit={PAGE_LEN}", S::PLURAL);
-        let mut path = first.clone();
-        let mut selection = Selection::new();
-        for _ in 0..PAGES_MAX {
-            let page = self.send(Method::GET, &path, None).await?;
-            let mut items = Vec::new();
-            let token = read_page(page, &mut items)?;
-            for resource in items.into_iter().filter(&is_kept) {
-                selection.add(resource);
-            }
-            if selection.len() > RESOURCES_MAX {
-                break;
-            }
-            let Some(token) = token else {
-                return Ok(selection);
-            };
-            let token: String = form_urlencoded::byte_serialize(token.as_bytes()).collect();
-            path = format!("{first}&continue={token}");
-        }
-        Err(ApiError::Invalid(format!(
-            "the list has more than the {RESOURCES_MAX} resources that the controller supports"
-        )))
     }
 
     /// Whether the API server reports that a service account does not exist.
@@ -131,7 +98,7 @@ impl ApiServer {
         name: &str,
     ) -> Result<bool, ApiError> {
         let path = format!("/api/v1/namespaces/{namespace}/serviceaccounts/{name}");
-        match self.send(Method::GET, &path, None).await {
+        match self.send::<IgnoredAny>(Method::GET, &path, None).await {
             Err(ApiError::Refused {
                 status: StatusCode::NOT_FOUND,
                 ..
@@ -161,8 +128,8 @@ impl ApiServer {
             "/apis/{API_VERSION}/namespaces/{namespace}/{}/{name}/status",
             S::PLURAL
         );
-        let written = self.send(Method::PATCH, &path, Some(&steps)).await?;
-        text_at(&written, "/metadata/resourceVersion")
+        let written: Versioned = self.send(Method::PATCH, &path, Some(&steps)).await?;
+        Ok(written.metadata.resource_version)
     }
 
     /// Creates a Secret, or replaces one of the same type. Returns its resource version, which equal content keeps.
@@ -173,7 +140,7 @@ impl ApiServer {
         secret: &Value,
     ) -> Result<String, ApiError> {
         let secrets = format!("/api/v1/namespaces/{namespace}/secrets");
-        let written = match self
+        let written: Versioned = match self
             .send(Method::PUT, &format!("{secrets}/{name}"), Some(secret))
             .await
         {
@@ -183,7 +150,7 @@ impl ApiServer {
             }) => self.send(Method::POST, &secrets, Some(secret)).await?,
             replaced => replaced?,
         };
-        text_at(&written, "/metadata/resourceVersion")
+        Ok(written.metadata.resource_version)
     }
 
     /// Creates an event. Its name follows from the resource's version, so a repeated request creates no second one.
@@ -216,17 +183,31 @@ impl ApiServer {
             "count": 1,
         });
         let path = format!("/api/v1/namespaces/{namespace}/events");
-        self.send(Method::POST, &path, Some(&object))
+        self.send::<IgnoredAny>(Method::POST, &path, Some(&object))
             .await
             .map(drop)
     }
 
-    async fn send(
+    async fn send<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<Value, ApiError> {
+    ) -> Result<T, ApiError> {
+        let request = self.request(method, path, body).await?;
+        let response = in_time(REQUEST_TIMEOUT, self.client.send(request, OBJECT_LEN_MAX)).await?;
+        if response.status().is_success() {
+            return Ok(serde_json::from_slice(response.body())?);
+        }
+        Err(refusal(response.status(), response.body()))
+    }
+
+    async fn request(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Request<Bytes>, ApiError> {
         let content_type = if method == Method::PATCH {
             "application/json-patch+json"
         } else {
@@ -248,22 +229,18 @@ impl ApiServer {
         let body = body
             .map(|body| Bytes::from(body.to_string()))
             .unwrap_or_default();
-        let request = request
+        request
             .body(body)
-            .map_err(|error| ApiError::NoResponse(error.to_string()))?;
-        let response =
-            tokio::time::timeout(REQUEST_TIMEOUT, self.client.send(request, RESPONSE_LEN_MAX))
-                .await
-                .map_err(|_| ApiError::NoResponse("the request timed out".to_owned()))?
-                .map_err(|error| ApiError::NoResponse(error.to_string()))?;
-        if response.status().is_success() {
-            return Ok(serde_json::from_slice(response.body())?);
-        }
-        Err(refusal(response.status(), response.body()))
+            .map_err(|error| ApiError::NoResponse(error.to_string()))
     }
 }
 
 impl ApiError {
+    /// Whether the API server no longer has the changes after a resource version, so that a new list is needed.
+    pub(crate) fn is_expired(&self) -> bool {
+        matches!(self, Self::Refused { status: StatusCode::GONE, .. })
+    }
+
     /// Whether another writer was faster, so that the next pass decides anew.
     pub(crate) fn is_outdated(&self) -> bool {
         matches!(
@@ -282,28 +259,15 @@ impl From<serde_json::Error> for ApiError {
     }
 }
 
-/// Adds the items of a page to `resources`, and returns the token for the next page.
-fn read_page<S: Spec>(
-    page: Value,
-    resources: &mut Vec<Resource<S>>,
-) -> Result<Option<String>, ApiError> {
-    let page: Page = serde_json::from_value(page)?;
-    if page.kind.strip_suffix("List") != Some(S::KIND) {
-        return Err(ApiError::Invalid(format!(
-            "it has the kind {:?}",
-            page.kind
-        )));
-    }
-    let token = page.metadata.r#continue.filter(|token| !token.is_empty());
-    if token.is_none() && page.metadata.remaining_item_count > Some(0) {
-        return Err(ApiError::Invalid(
-            "the list ends before its last item".to_owned(),
-        ));
-    }
-    for item in page.items {
-        resources.push(Resource::parse(item)?);
-    }
-    Ok(token)
+/// Waits for a response, or for a part of one.
+async fn in_time<T>(
+    timeout: Duration,
+    response: impl Future<Output = io::Result<T>>,
+) -> Result<T, ApiError> {
+    tokio::time::timeout(timeout, response)
+        .await
+        .map_err(|_| ApiError::NoResponse("the request timed out".to_owned()))?
+        .map_err(|error| ApiError::NoResponse(error.to_string()))
 }
 
 fn refusal(status: StatusCode, body: &[u8]) -> ApiError {
@@ -326,31 +290,4 @@ fn text_at(object: &Value, pointer: &str) -> Result<String, ApiError> {
     let text = object.pointer(pointer).and_then(Value::as_str);
     text.map(str::to_owned)
         .ok_or_else(|| ApiError::Invalid(format!("it lacks {pointer}")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::resource::bucket::Bucket;
-
-    #[test]
-    fn only_a_complete_page_ends_a_list() {
-        let read = |page: Value| read_page::<Bucket>(page, &mut Vec::new());
-        let page =
-            |metadata: Value| json!({"kind": "BucketList", "metadata": metadata, "items": []});
-        assert_eq!(read(page(json!({"continue": ""}))).unwrap(), None);
-        assert_eq!(
-            read(page(json!({"continue": "a"}))).unwrap().as_deref(),
-            Some("a")
-        );
-        for partial in [
-            json!({}),
-            json!({"kind": "Status", "metadata": {}, "items": []}),
-            json!({"kind": "BucketList", "metadata": {}}),
-            json!({"kind": "BucketList", "metadata": {}, "items": [{"spec": {}}]}),
-            page(json!({"remainingItemCount": 1})),
-        ] {
-            assert!(read(partial.clone()).is_err(), "{partial}");
-        }
-    }
 }

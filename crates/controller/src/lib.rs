@@ -1,12 +1,13 @@
 //! `cairn controller`: makes a store match the resources `Bucket` and `BucketAccess` of a
 //! Kubernetes cluster.
 //!
-//! Each pass reads all that the controller holds in Cairn, then all resources, and removes the
-//! differences through provisioning. No pass depends on an earlier one, so the process may be
-//! killed at any step, and two may overlap.
+//! The controller lists the resources once, and then watches them. After each change, and at an
+//! interval, a pass reads all that the controller holds in Cairn, and removes the differences through
+//! provisioning. No pass depends on an earlier one, so the process may be killed at any step.
 //!
-//! - Nothing is revoked unless both kinds were listed completely, and after the inventory of Cairn
-//!   was read.
+//! - Nothing is revoked unless both kinds were listed completely. A failed watch is followed by a
+//!   new list.
+//! - Each namespace has a fixed share of memory, and responses are read one resource at a time.
 //! - No bucket is ever deleted, so no resource has a finalizer.
 //! - Names in Cairn follow from the resources, and Cairn generates the secrets, so no step can be
 //!   doubled.
@@ -19,15 +20,17 @@
 //!
 //! - `options` holds the administrator's choices of namespaces, limits and shared buckets.
 //! - `resource` defines the two kinds of resources and their status.
-//! - `selection` selects the resources that one pass works on, within the limits of each namespace.
+//! - `selection` selects the resources that the controller keeps, within the limits of each namespace.
 //! - `names` derives the names of owners, users, roles and keys in Cairn.
 //! - `plan` makes all decisions of a pass, without input or output.
 //! - `kubernetes` is the client of the API server.
+//! - `cache` keeps the selected resources current.
 //! - `store` is the client of Cairn, which leaves out calls that would change nothing.
 //! - `pass` reads both sides, revokes, and then applies each resource.
 //! - `health` serves the probes of Kubernetes.
 //! - `run` repeats the passes, and logs their results.
 
+mod cache;
 mod health;
 mod kubernetes;
 mod names;

@@ -46,6 +46,11 @@ impl Names {
         self.principal(access, "role")
     }
 
+    /// Returns the names of the user and of the role that an access can have.
+    pub(crate) fn principals(&self, access: &Metadata) -> [String; 2] {
+        [self.user(access), self.role(access)]
+    }
+
     /// Returns the id of an access's key of one generation.
     pub(crate) fn key(&self, access: &Metadata, generation: u32) -> String {
         format!("{}{generation:06}", self.key_prefix(access))

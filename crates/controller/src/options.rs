@@ -1,11 +1,13 @@
 //! Choices of the administrator: the controller's name, its namespaces with their limits, and the store's address.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
+use cairn_access_admin::buckets::Limit;
 use cairn_access_admin::grants::Level;
 use cairn_config::values;
 use cairn_types::name::BucketName;
@@ -44,13 +46,13 @@ pub struct Options {
     pub endpoint_ca_file: Option<PathBuf>,
     /// Region of the store.
     pub region: String,
-    /// Pause between two passes.
+    /// Pause between two passes while no resource changes.
     pub interval: Duration,
     /// Address of the listener for probes; `None` for no listener.
     pub health_address: Option<SocketAddr>,
 }
 
-/// Namespace with its limits, parsed from `NAME[,buckets=N][,accesses=N][,quota=SIZE][,public=BOOLEAN]`.
+/// Namespace with its limits, parsed from `NAME[,KEY=VALUE]…`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NamespaceRule {
     name: String,
@@ -60,7 +62,13 @@ pub struct NamespaceRule {
     pub(crate) accesses: usize,
     /// Maximum total size of all buckets.
     pub(crate) quota_bytes: Option<u64>,
+    /// Limit on the objects of all buckets; `None` leaves it to the administrator's commands.
+    pub(crate) objects: Option<Limit>,
+    /// Limit on the requests of all accesses; `None` leaves it to the administrator's commands.
+    pub(crate) requests_per_second: Option<Limit<NonZeroU32>>,
     pub(crate) may_publish: bool,
+    /// Whether new buckets may have names outside the namespace's default names.
+    pub(crate) may_take_any_name: bool,
 }
 
 /// Consent to the use of one of the root user's buckets, parsed from `BUCKET:NAMESPACE:read` or `…:write`.
@@ -99,6 +107,11 @@ impl Options {
         Ok(())
     }
 
+    /// Whether a namespace has a rule of its own.
+    pub(crate) fn names(&self, namespace: &str) -> bool {
+        self.namespaces.iter().any(|rule| rule.name == namespace)
+    }
+
     /// Returns the limits of a namespace; `None` if the namespace is not served.
     pub(crate) fn rule(&self, namespace: &str) -> Option<&NamespaceRule> {
         let named = |name: &str| self.namespaces.iter().find(|rule| rule.name == name);
@@ -120,7 +133,10 @@ impl FromStr for NamespaceRule {
             buckets: 20,
             accesses: 50,
             quota_bytes: Some(100 << 30),
+            objects: None,
+            requests_per_second: None,
             may_publish: false,
+            may_take_any_name: true,
         };
         for part in parts {
             let (key, value) = part.split_once('=').unwrap_or((part, ""));
@@ -132,10 +148,19 @@ impl FromStr for NamespaceRule {
                 "quota" => {
                     rule.quota_bytes = values::quota_limit(value, values::size).map_err(invalid)?;
                 }
+                "objects" => {
+                    let max = values::quota_limit(value, values::count).map_err(invalid)?;
+                    rule.objects = Some(Limit { max });
+                }
+                "requests-per-second" => {
+                    let max = values::rate_limit(value).map_err(invalid)?;
+                    rule.requests_per_second = Some(Limit { max });
+                }
+                "any-name" => rule.may_take_any_name = values::boolean(value).map_err(invalid)?,
                 "public" => rule.may_publish = values::boolean(value).map_err(invalid)?,
                 _ => {
                     return Err(format!(
-                        "{key:?} is none of buckets, accesses, quota and public; for another namespace, repeat the flag"
+                        "{key:?} is none of buckets, accesses, quota, objects, requests-per-second, public and any-name; for another namespace, repeat the flag"
                     ));
                 }
             }
@@ -185,15 +210,18 @@ mod tests {
             buckets: 0,
             accesses: 3,
             quota_bytes: None,
+            objects: Some(Limit { max: None }),
+            requests_per_second: Some(Limit { max: NonZeroU32::new(5) }),
             may_publish: true,
+            may_take_any_name: false,
         };
-        let typed = "*,buckets=0,accesses=3,quota=none,public=true";
+        let typed = "*,buckets=0,accesses=3,quota=none,objects=none,requests-per-second=5,public=true,any-name=false";
         assert_eq!(typed.parse(), Ok(expected));
     }
 
     #[test]
     fn invalid_rules_and_shares_are_refused() {
-        for typed in ["", "Web", "a.b", "web,shop", "web,buckets=-1", "web,public"] {
+        for typed in ["", "Web", "a.b", "web,shop", "web,buckets=-1", "web,public", "web,requests-per-second=0"] {
             assert!(typed.parse::<NamespaceRule>().is_err(), "{typed}");
         }
         for typed in [

@@ -1,22 +1,24 @@
-//! One pass: reads Cairn and Kubernetes, revokes, and then applies each resource on its own.
+//! One pass: reads Cairn and the cache, revokes, and then applies each resource on its own.
 
 mod access;
 mod bucket;
+mod revocation;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use cairn_provisioning::managed::{Applied, Inventory};
 use cairn_types::time::Timestamp;
 
+use crate::cache::Cache;
 use crate::kubernetes::{ApiError, ApiServer};
 use crate::names::Names;
 use crate::options::Options;
-use crate::plan::{Plan, is_own, is_served};
+use crate::plan::{Plan, is_served};
 use crate::resource::access::Access;
 use crate::resource::bucket::Bucket;
 use crate::resource::status::{Problem, Status};
 use crate::resource::{Resource, Spec};
-use crate::selection::WAITING_MAX;
 use crate::store::{Store, StoreError};
 
 /// Number of unchanged Secrets that a pass writes again, in turns, to undo their edits and deletions.
@@ -46,31 +48,33 @@ pub(crate) struct Progress {
     stalled: BTreeSet<String>,
     /// Results for the owners of buckets, by namespace.
     owners: BTreeMap<String, Result<(), Problem>>,
+    /// Problems of the users and roles whose rights could not be reduced, by name.
+    revocations: BTreeMap<String, Problem>,
+    /// Buckets to which somebody may still have a right that must end.
+    unrevoked_buckets: BTreeSet<String>,
 }
 
-/// Own resources, oldest first, and the state of Cairn before they were listed.
+/// Own resources, oldest first, and the state of Cairn before they were taken from the cache.
 pub(crate) struct Snapshot {
     /// `None` if Cairn is unavailable.
     pub(crate) inventory: Option<Inventory>,
-    buckets: Vec<Resource<Bucket>>,
-    accesses: Vec<Resource<Access>>,
+    buckets: Vec<Rc<Resource<Bucket>>>,
+    accesses: Vec<Rc<Resource<Access>>>,
 }
 
 impl Pass<'_> {
     /// Reads both sides. Returns `None` unless both kinds were listed completely.
-    pub(crate) async fn read(&mut self) -> Option<Snapshot> {
-        // The inventory is older than the lists, so a principal without a resource is no new one.
+    pub(crate) async fn read(&mut self, cache: &Cache) -> Option<Snapshot> {
         let inventory = self.store.inventory(&self.names.manager, self.number).await;
         let inventory = inventory
             .inspect_err(|error| self.fail(format!("read the store: {error}")))
             .ok();
-        // The buckets are newer than the accesses, so an access finds a bucket that was created before it.
-        let accesses = self.list().await?;
-        let buckets = self.list().await?;
+        self.progress.failures.extend(cache.buckets.failures());
+        self.progress.failures.extend(cache.accesses.failures());
         Some(Snapshot {
             inventory,
-            buckets,
-            accesses,
+            buckets: cache.buckets.resources()?,
+            accesses: cache.accesses.resources()?,
         })
     }
 
@@ -89,15 +93,9 @@ impl Pass<'_> {
             return;
         };
         let options = self.options;
-        let mut plan = Plan::new(options, self.names, inventory, buckets, accesses);
-        for change in plan.revocations() {
-            let reason = match self.store.apply(&self.names.manager, change).await {
-                Ok(_) => continue,
-                Err(StoreError::Unavailable(reason)) => reason,
-                Err(StoreError::Refused(problem)) => problem.message,
-            };
-            self.fail(format!("revoke: {reason}"));
-        }
+        let mut plan = Plan::new(options, self.names, inventory, buckets.iter().map(Rc::as_ref), accesses.iter().map(Rc::as_ref));
+        self.revoke(&plan).await;
+        self.limit_namespaces(&plan, inventory).await;
         for resource in buckets.iter().filter(|one| is_served(options, one)) {
             let result = self.apply_bucket(&mut plan, inventory, resource).await;
             let mut status = resource.status.clone();
@@ -117,26 +115,8 @@ impl Pass<'_> {
         }
     }
 
-    async fn list<S: Spec>(&mut self) -> Option<Vec<Resource<S>>> {
-        let options = self.options;
-        let listed = self
-            .api
-            .list::<S>(|resource| is_own(options, resource))
-            .await;
-        let selection = listed
-            .inspect_err(|error| self.fail(format!("list {}: {error}", S::PLURAL)))
-            .ok()?;
-        for namespace in &selection.crowded {
-            self.fail(format!(
-                "serve the namespace {namespace}: more than {WAITING_MAX} of its {} wait or are refused, so the younger ones get no status",
-                S::PLURAL
-            ));
-        }
-        Some(selection.into_resources())
-    }
-
     /// Writes the controller's name into resources that have none. Of several controllers, only one succeeds.
-    async fn claim<S: Spec>(&mut self, resources: &mut [Resource<S>]) {
+    async fn claim<S: Spec>(&mut self, resources: &mut [Rc<Resource<S>>]) {
         for resource in resources {
             if resource.controller().is_none()
                 && self.options.rule(&resource.metadata.namespace).is_some()
@@ -144,6 +124,7 @@ impl Pass<'_> {
                 let mut status = resource.status.clone();
                 status.controller = Some(self.options.name.clone());
                 if let Some(version) = self.write_status(resource, &status).await {
+                    let resource = Rc::make_mut(resource);
                     resource.metadata.resource_version = version;
                     resource.status = status;
                 }
@@ -151,7 +132,7 @@ impl Pass<'_> {
         }
     }
 
-    async fn report_outage<S: Spec>(&mut self, resources: &[Resource<S>]) {
+    async fn report_outage<S: Spec>(&mut self, resources: &[Rc<Resource<S>>]) {
         for resource in resources {
             if is_served(self.options, resource) {
                 let problem = Some(Problem::store_unavailable());
@@ -170,7 +151,8 @@ impl Pass<'_> {
     ) {
         let metadata = &resource.metadata;
         status.controller = Some(self.options.name.clone());
-        status.conclude(metadata.generation, problem, self.now);
+        let warning = resource.spec.as_ref().ok().and_then(S::warning);
+        status.conclude(metadata.generation, problem.map_or(Ok(warning), Err), self.now);
         if status == resource.status || self.write_status(resource, &status).await.is_none() {
             return;
         }

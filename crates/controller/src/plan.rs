@@ -36,7 +36,7 @@ pub(crate) struct Plan<'a> {
     principals: BTreeMap<&'a str, &'a HeldPrincipal>,
     /// Namespaces of the buckets that exist, by the name of the bucket.
     owners: BTreeMap<String, String>,
-    /// Use of the limits, by namespace.
+    /// Use of the limits, for each namespace that has a `Bucket` or something in Cairn.
     usage: BTreeMap<String, Usage>,
 }
 
@@ -65,13 +65,13 @@ pub(crate) fn is_served<S>(options: &Options, resource: &Resource<S>) -> bool {
 }
 
 impl<'a> Plan<'a> {
-    /// Indexes the own resources. They must be complete, and newer than the inventory.
+    /// Indexes the own resources. They must be complete, and include all for which the inventory has something.
     pub(crate) fn new(
         options: &'a Options,
         names: &'a Names,
         inventory: &'a Inventory,
-        buckets: &'a [Resource<Bucket>],
-        accesses: &'a [Resource<Access>],
+        buckets: impl IntoIterator<Item = &'a Resource<Bucket>>,
+        accesses: impl IntoIterator<Item = &'a Resource<Access>>,
     ) -> Self {
         let principals = inventory.principals.iter();
         let mut plan = Self {
@@ -87,6 +87,7 @@ impl<'a> Plan<'a> {
         };
         for resource in buckets {
             plan.buckets.insert(resource.metadata.to_string(), resource);
+            plan.usage_mut(&resource.metadata.namespace);
             let key = format!("{}/{}", resource.metadata.namespace, resource.bucket_name());
             let holder = plan.holders.entry(key).or_insert(resource);
             if seniority(resource) < seniority(holder) {
@@ -117,10 +118,7 @@ impl<'a> Plan<'a> {
     }
 
     fn has_principal(&self, resource: &Resource<Access>) -> bool {
-        let names = [
-            self.names.user(&resource.metadata),
-            self.names.role(&resource.metadata),
-        ];
+        let names = self.names.principals(&resource.metadata);
         names.iter().any(|name| self.principal(name).is_some())
     }
 

@@ -3,12 +3,15 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_runtime::SystemClock;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::net::TcpListener;
 use futures::future::{self, LocalBoxFuture};
 
+use crate::cache::Cache;
 use crate::health;
 use crate::kubernetes::ApiServer;
 use crate::names::Names;
@@ -16,11 +19,24 @@ use crate::options::Options;
 use crate::pass::{Pass, Progress};
 use crate::store::Store;
 
+/// Shortest pause between two passes, so that a namespace which keeps changing its resources cannot load the store.
+const BUSY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Wait after a change for those that were made with it, such as the `Bucket` of an access.
+const CHANGE_GRACE: Duration = Duration::from_millis(100);
+
 /// Controller for one Kubernetes cluster and one store.
 #[derive(Debug)]
 pub struct Controller {
     options: Options,
     api: ApiServer,
+    store: Store,
+}
+
+/// State of the loop of passes.
+struct Passes<'a> {
+    options: &'a Options,
+    api: &'a ApiServer,
     store: Store,
     /// CA certificates of the endpoint, as they were last read.
     ca: Option<String>,
@@ -39,8 +55,6 @@ impl Controller {
             options,
             api,
             store,
-            ca: None,
-            failures: BTreeSet::new(),
         })
     }
 
@@ -48,26 +62,34 @@ impl Controller {
     ///
     /// # Errors
     /// When the address for probes cannot be used.
-    pub fn run(mut self) -> LocalBoxFuture<'static, Result<()>> {
+    pub fn run(self) -> LocalBoxFuture<'static, Result<()>> {
         Box::pin(async move {
+            let Self { options, api, store } = self;
             let is_ready = Cell::new(false);
-            let Some(address) = self.options.health_address else {
-                self.repeat_passes(&is_ready).await;
+            let cache = Cache::new();
+            let mut passes = Passes {
+                options: &options,
+                api: &api,
+                store,
+                ca: None,
+                failures: BTreeSet::new(),
+            };
+            let work = future::join(cache.follow(&api, &options), passes.repeat(&cache, &is_ready));
+            let Some(address) = options.health_address else {
+                work.await;
                 return Ok(());
             };
             let listener = TcpListener::bind(address)
                 .await
                 .with_context(|| format!("cannot listen on --health-address {address}"))?;
-            future::join(
-                health::serve(&listener, &is_ready),
-                self.repeat_passes(&is_ready),
-            )
-            .await;
+            future::join(health::serve(&listener, &is_ready), work).await;
             Ok(())
         })
     }
+}
 
-    async fn repeat_passes(&mut self, is_ready: &Cell<bool>) {
+impl Passes<'_> {
+    async fn repeat(&mut self, cache: &Cache, is_ready: &Cell<bool>) {
         let cluster_id = self.cluster_id().await;
         tracing::info!(
             name = self.options.name,
@@ -75,20 +97,23 @@ impl Controller {
             "started the controller"
         );
         let names = Names::new(&self.options.name, &cluster_id);
+        let interval = Interval::Pause(self.options.interval);
+        let mut job = Job::new("apply resources", interval, NoGroups, DiskNeed::None);
         for number in 0..u64::MAX {
+            let _run = job.due_or(next_change(cache)).await;
             let mut progress = Progress::default();
             progress.failures.extend(self.read_ca().await.err());
             let mut pass = Pass {
-                options: &self.options,
+                options: self.options,
                 names: &names,
-                api: &self.api,
+                api: self.api,
                 store: &mut self.store,
                 ca: self.ca.as_deref(),
                 number,
                 now: SystemClock::shared().now(),
                 progress,
             };
-            let snapshot = pass.read().await;
+            let snapshot = pass.read(cache).await;
             is_ready.set(
                 snapshot
                     .as_ref()
@@ -99,7 +124,6 @@ impl Controller {
             }
             let failures = pass.progress.failures;
             self.log(failures);
-            tokio::time::sleep(self.options.interval).await;
         }
     }
 
@@ -139,4 +163,11 @@ impl Controller {
         }
         self.failures = failures;
     }
+}
+
+/// Waits until changed resources are due for a pass.
+async fn next_change(cache: &Cache) {
+    tokio::time::sleep(BUSY_INTERVAL).await;
+    cache.changed().await;
+    tokio::time::sleep(CHANGE_GRACE).await;
 }

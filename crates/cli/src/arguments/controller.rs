@@ -30,7 +30,8 @@ pub struct ControllerArguments {
     #[arg(long, value_name = "NAME", default_value = "us-east-1")]
     pub region: String,
     /// Namespace to serve, or * for all others. Limits may follow, by default as in
-    /// `web,buckets=20,accesses=50,quota=100GiB,public=false`. Repeat it for each namespace.
+    /// `web,buckets=20,accesses=50,quota=100GiB,public=false,any-name=true`. There are also `objects` and
+    /// `requests-per-second`. Repeat it for each namespace.
     #[arg(long, value_name = "NAME,LIMITS", required = true)]
     pub namespace: Vec<String>,
     /// Bucket of the root user that a namespace may use, as `BUCKET:NAMESPACE:read` or with `write`. Can be repeated.
@@ -47,7 +48,7 @@ pub struct ControllerArguments {
     /// Leave resources that name no controller to other controllers.
     #[arg(long)]
     pub named_only: bool,
-    /// Pause between two comparisons of the resources with the store.
+    /// Pause between two comparisons with the store while no resource changes.
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
     pub interval: Duration,
     /// Address for the probes /health/live and /health/ready, as HOST:PORT or :PORT [default: none].

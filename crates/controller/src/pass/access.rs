@@ -21,12 +21,13 @@ impl Pass<'_> {
         status: &mut Status,
         is_due: bool,
     ) -> Result<(), Problem> {
-        let spec = resource.spec.as_ref().map_err(Problem::clone)?;
+        self.check_revocation(resource, status)?;
+        let spec = resource.spec.as_ref().map_err(|problem| describe_unapplied(plan, resource, problem, status))?;
         let AccessPlan {
             principal,
             known_buckets,
             problem,
-        } = plan.access(resource, spec)?;
+        } = plan.access(resource, spec).map_err(|problem| describe_unapplied(plan, resource, &problem, status))?;
         let held = plan.principal(&principal.name);
         let change = Change::Principal(principal.clone());
         let result = self.store.ensure(&self.names.manager, change, held).await;
@@ -71,6 +72,18 @@ impl Pass<'_> {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Fails if this pass could not reduce the rights of an access.
+    fn check_revocation(&self, resource: &Resource<Access>, status: &mut Status) -> Result<(), Problem> {
+        let names = self.names.principals(&resource.metadata);
+        let Some(problem) = names.iter().find_map(|name| self.progress.revocations.get(name)) else {
+            return Ok(());
+        };
+        if problem.reason == Reason::AccessEnded {
+            status.buckets = None;
+        }
+        Err(problem.clone())
     }
 
     async fn check_service_account(&mut self, namespace: &str, name: &str) -> Result<(), Problem> {
@@ -147,6 +160,17 @@ impl Pass<'_> {
         status.secret_digest = None;
         Err(problem)
     }
+}
+
+/// Records the buckets that are left to an access which cannot be applied. Returns its problem, which reports the loss of
+/// the last one.
+fn describe_unapplied(plan: &Plan<'_>, resource: &Resource<Access>, problem: &Problem, status: &mut Status) -> Problem {
+    let remaining = plan.remaining_buckets(resource);
+    status.buckets = (!remaining.is_empty()).then(|| remaining.join(","));
+    if remaining.is_empty() && status.secret_name.is_some() {
+        return Problem::new(problem.reason, format!("the access has ended: {}", problem.message));
+    }
+    problem.clone()
 }
 
 /// Records the granted buckets and the number of earlier keys.

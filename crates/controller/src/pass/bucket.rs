@@ -10,6 +10,18 @@ use crate::resource::status::Problem;
 use crate::store::StoreError;
 
 impl Pass<'_> {
+    /// Applies the limits of each served namespace that has an owner, even if none of its resources is valid.
+    pub(super) async fn limit_namespaces(&mut self, plan: &Plan<'_>, inventory: &Inventory) {
+        for owner in &inventory.owners {
+            if let Some(namespace) = self.names.namespace(&owner.id)
+                && self.options.rule(namespace).is_some()
+                && let Err(problem) = self.apply_owner(plan, inventory, namespace).await
+            {
+                self.fail(format!("limit the namespace {namespace}: {}", problem.message));
+            }
+        }
+    }
+
     pub(super) async fn apply_bucket(
         &mut self,
         plan: &mut Plan<'_>,
@@ -26,6 +38,10 @@ impl Pass<'_> {
             plan.record_bucket(resource, result.is_ok());
         }
         self.settle(result)?;
+        // An owner who has withdrawn a share must not see `Ready` before the access has ended.
+        if self.progress.unrevoked_buckets.contains(&resource.bucket_name()) {
+            return Err(Problem::store_unavailable());
+        }
         plan.check_public(resource)
     }
 

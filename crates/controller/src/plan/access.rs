@@ -34,9 +34,8 @@ impl Plan<'_> {
         resource: &Resource<Access>,
         spec: &Access,
     ) -> Result<AccessPlan, Problem> {
-        let metadata = &resource.metadata;
-        let namespace = &metadata.namespace;
-        let mut plan = self.login(metadata, spec)?;
+        let namespace = &resource.metadata.namespace;
+        let mut plan = self.login(resource, spec)?;
         for reference in &spec.buckets {
             let level = reference.access.unwrap_or(Level::Read);
             let resolved = self.resolve(namespace, reference);
@@ -80,20 +79,19 @@ impl Plan<'_> {
     }
 
     /// Returns the controller's keys of a user that the resource has not revoked, oldest generation first.
-    pub(super) fn valid_keys(
-        &self,
-        held: &HeldPrincipal,
-        metadata: &Metadata,
-        spec: &Access,
-    ) -> Vec<String> {
+    pub(super) fn valid_keys(&self, held: &HeldPrincipal, resource: &Resource<Access>) -> Vec<String> {
         let mut keys: Vec<String> = held.keys.iter().map(|key| key.id.clone()).collect();
-        keys.retain(|id| self.names.generation(metadata, id) >= Some(spec.revoke_keys_before));
+        keys.retain(|id| {
+            let generation = self.names.generation(&resource.metadata, id);
+            generation.is_some_and(|generation| resource.keeps_key(generation))
+        });
         keys.sort();
         keys
     }
 
     /// Returns the principal without its grants.
-    fn login(&self, metadata: &Metadata, spec: &Access) -> Result<AccessPlan, Problem> {
+    fn login(&self, resource: &Resource<Access>, spec: &Access) -> Result<AccessPlan, Problem> {
+        let metadata = &resource.metadata;
         let (name, login, problem) = if let Some(account) = &spec.service_account {
             let issuer = self.options.issuer.as_deref().ok_or_else(|| {
                 Problem::new(
@@ -104,7 +102,7 @@ impl Plan<'_> {
             let trust = TokenTrust::new(issuer, &subject(metadata, account), AUDIENCE);
             (self.names.role(metadata), Login::Token(trust), None)
         } else {
-            let (login, problem) = self.keys(metadata, spec);
+            let (login, problem) = self.keys(resource, spec);
             (self.names.user(metadata), login, problem)
         };
         Ok(AccessPlan {
@@ -119,10 +117,11 @@ impl Plan<'_> {
         })
     }
 
-    fn keys(&self, metadata: &Metadata, spec: &Access) -> (Login, Option<Problem>) {
+    fn keys(&self, resource: &Resource<Access>, spec: &Access) -> (Login, Option<Problem>) {
+        let metadata = &resource.metadata;
         let held = self.principal(&self.names.user(metadata));
         let mut kept = held
-            .map(|held| self.valid_keys(held, metadata, spec))
+            .map(|held| self.valid_keys(held, resource))
             .unwrap_or_default();
         let wanted = self.names.key(metadata, spec.key_generation);
         kept.retain(|id| *id != wanted);

@@ -13,18 +13,21 @@ use crate::resource::bucket::{Bucket, Cors, Expiry, Lock};
 use crate::resource::status::{Problem, Reason};
 
 impl Plan<'_> {
-    /// Returns the user that owns the buckets of a namespace.
+    /// Returns the user that owns the buckets of a namespace. It keeps each limit that the namespace's rule lacks.
     pub(crate) fn owner(&self, namespace: &str) -> Owner {
-        Owner {
-            id: self.names.owner(namespace),
-            quota: QuotaLimits {
-                bytes: self
-                    .options
-                    .rule(namespace)
-                    .and_then(|rule| rule.quota_bytes),
-                ..QuotaLimits::default()
-            },
+        let id = self.names.owner(namespace);
+        let held = self.inventory.owners.iter().find(|owner| owner.id == id);
+        let mut quota = held.map(|owner| owner.quota).unwrap_or_default();
+        if let Some(rule) = self.options.rule(namespace) {
+            quota.bytes = rule.quota_bytes;
+            if let Some(limit) = rule.objects {
+                quota.objects = limit.max;
+            }
+            if let Some(limit) = rule.requests_per_second {
+                quota.requests_per_second = limit.max;
+            }
         }
+        Owner { id, quota }
     }
 
     /// Returns the bucket that a resource requires.
@@ -56,7 +59,7 @@ impl Plan<'_> {
             quota: Some(QuotaLimits {
                 bytes: spec.quota.bytes,
                 objects: spec.quota.objects,
-                requests_per_second: None,
+                ..QuotaLimits::default()
             }),
             ..BucketSpec::default()
         })
@@ -120,7 +123,27 @@ impl Plan<'_> {
                     "the namespace's limit of buckets is {limit}, including those of deleted resources: have the administrator delete a bucket or raise the limit"
                 ),
             )),
-            _ => Ok(()),
+            None => self.check_own_name(namespace, &name),
+            Some(_) => Ok(()),
+        }
+    }
+
+    /// Fails if a namespace may take only its default names, and this is none. Of the namespaces `shop` and `shop-eu`,
+    /// the names that begin with `shop-eu-` are the latter's.
+    fn check_own_name(&self, namespace: &str, name: &str) -> Result<(), Problem> {
+        if self.options.rule(namespace).is_some_and(|rule| rule.may_take_any_name) {
+            return Ok(());
+        }
+        let mut starts = name.rmatch_indices('-').filter_map(|(index, _)| name.get(..index));
+        let is_known = |start: &&str| self.options.names(start) || self.usage.contains_key(*start);
+        match starts.find(is_known) {
+            Some(start) if start == namespace => Ok(()),
+            _ => Err(Problem::new(
+                Reason::BucketNameTaken,
+                format!(
+                    "the administrator allows only names that begin with {namespace}-, and that are no default names of another namespace: create the resource again with another name or spec.bucketName"
+                ),
+            )),
         }
     }
 }

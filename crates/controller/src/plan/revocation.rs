@@ -1,5 +1,7 @@
 //! Rights that must end. They are changes of their own, so that no invalid or refused setting can keep a right alive.
 
+use std::collections::BTreeMap;
+
 use cairn_policy::CannedPolicy;
 use cairn_provisioning::declaration::bucket::{BucketSpec, PolicySpec};
 use cairn_provisioning::managed::{
@@ -9,7 +11,10 @@ use cairn_provisioning::managed::{
 use super::Plan;
 use super::access::subject;
 use crate::resource::Resource;
-use crate::resource::access::Access;
+use crate::resource::access::{Access, BUCKETS_MAX};
+
+/// Maximum number of grants after a reduction: one for each folder of the earlier and of the current resource.
+const GRANTS_MAX: usize = 2 * BUCKETS_MAX;
 
 impl Plan<'_> {
     /// Returns the changes that remove principals, grants, keys and public access. None of them adds a right.
@@ -25,6 +30,25 @@ impl Plan<'_> {
             .iter()
             .filter_map(|held| self.close(held));
         principals.chain(buckets).collect()
+    }
+
+    /// Returns the buckets that an access still reaches after the revocations.
+    pub(crate) fn remaining_buckets(&self, resource: &Resource<Access>) -> Vec<String> {
+        let mut buckets = Vec::new();
+        for name in self.names.principals(&resource.metadata) {
+            let Some(held) = self.principal(&name) else {
+                continue;
+            };
+            let grants = match self.reduce(held) {
+                None => held.grants.clone(),
+                Some(Change::Principal(reduced)) => reduced.grants,
+                Some(_) => Vec::new(),
+            };
+            buckets.extend(grants.into_iter().map(|grant| grant.bucket));
+        }
+        buckets.sort();
+        buckets.dedup();
+        buckets
     }
 
     fn close(&self, held: &HeldBucket) -> Option<Change> {
@@ -50,18 +74,14 @@ impl Plan<'_> {
         if self.is_replaced(held, resource, is_role) {
             return absent();
         }
-        let allowed = self.allowed_grants(held, resource);
-        let parts = |grant: &BucketGrant| -> Vec<BucketGrant> {
-            allowed
-                .iter()
-                .filter_map(|other| overlap(grant, other))
-                .collect()
-        };
-        let kept = match &resource.spec {
-            Ok(spec) => self.valid_keys(held, metadata, spec),
-            Err(_) => held.keys.iter().map(|key| key.id.clone()).collect(),
-        };
-        let has_only_allowed = held.grants.iter().all(|grant| parts(grant).contains(grant));
+        let references = resource.references().iter();
+        let allowed: Vec<BucketGrant> = references
+            .filter_map(|reference| self.resolve(&metadata.namespace, reference).ok())
+            .collect();
+        let kept = self.valid_keys(held, resource);
+        let has_only_allowed = held.grants.iter().all(|grant| {
+            allowed.iter().any(|other| overlap(grant, other).as_ref() == Some(grant))
+        });
         if has_only_allowed && kept.len() == held.keys.len() {
             return None;
         }
@@ -77,35 +97,13 @@ impl Plan<'_> {
         Some(Change::Principal(PrincipalSpec {
             name: held.name.clone(),
             label: held.label.clone(),
-            grants: held.grants.iter().flat_map(parts).collect(),
+            grants: intersection(&held.grants, &allowed),
             login,
         }))
     }
 
-    /// Returns the grants that the resource lists and the owners allow. An invalid resource counts as listing its own.
-    fn allowed_grants(
-        &self,
-        held: &HeldPrincipal,
-        resource: &Resource<Access>,
-    ) -> Vec<BucketGrant> {
-        let namespace = &resource.metadata.namespace;
-        if let Ok(spec) = &resource.spec {
-            let references = spec.buckets.iter();
-            return references
-                .filter_map(|one| self.resolve(namespace, one).ok())
-                .collect();
-        }
-        let allow = |grant: &BucketGrant| {
-            Some(BucketGrant {
-                level: self.consent(&grant.owner, &grant.bucket, namespace)?,
-                ..grant.clone()
-            })
-        };
-        held.grants.iter().filter_map(allow).collect()
-    }
-
-    /// Whether the resource requires another principal. A user stays until the role that follows it exists, and the
-    /// other way round. The role of another service account ends at once, and its sessions with it.
+    /// Whether the resource requires another principal. A user stays until the role that follows it exists. The role of
+    /// a service account that is no longer named ends at once, and its sessions with it.
     fn is_replaced(
         &self,
         held: &HeldPrincipal,
@@ -113,19 +111,28 @@ impl Plan<'_> {
         is_role: bool,
     ) -> bool {
         let metadata = &resource.metadata;
-        let Ok(spec) = &resource.spec else {
-            return false;
-        };
-        match (&spec.service_account, is_role) {
-            (Some(account), true) => {
+        match resource.service_account() {
+            Some(account) if is_role => {
                 let trust = held.trust.as_ref();
                 trust.is_some_and(|trust| trust.subject != subject(metadata, account))
             }
-            (Some(_), false) => self.principal(&self.names.role(metadata)).is_some(),
-            (None, true) => self.principal(&self.names.user(metadata)).is_some(),
-            (None, false) => false,
+            Some(_) => self.principal(&self.names.role(metadata)).is_some(),
+            None => is_role,
         }
     }
+}
+
+/// Returns the rights that both lists give, with one grant for each folder. Rights beyond [`GRANTS_MAX`] grants end too.
+fn intersection(held: &[BucketGrant], allowed: &[BucketGrant]) -> Vec<BucketGrant> {
+    let mut by_folder: BTreeMap<(String, String), BucketGrant> = BTreeMap::new();
+    for grant in held {
+        for part in allowed.iter().filter_map(|other| overlap(grant, other)) {
+            let level = part.level;
+            let kept = by_folder.entry((part.bucket.clone(), part.folder.clone())).or_insert(part);
+            kept.level = kept.level.max(level);
+        }
+    }
+    by_folder.into_values().take(GRANTS_MAX).collect()
 }
 
 /// Returns the rights that both grants give.

@@ -1,8 +1,10 @@
+use std::num::NonZeroU32;
 use std::time::Duration;
 
+use cairn_access_admin::buckets::QuotaLimits;
 use cairn_policy::CannedPolicy;
 use cairn_provisioning::declaration::bucket::PolicySpec;
-use cairn_provisioning::managed::{Change, HeldBucket, HeldKey, Login, PrincipalSpec, SecretText};
+use cairn_provisioning::managed::{Change, HeldBucket, HeldKey, Login, Owner, PrincipalSpec, SecretText};
 use serde_json::{Value, json};
 
 use super::*;
@@ -25,7 +27,7 @@ fn resource<S: Spec>(id: &str, spec: Value) -> Resource<S> {
         "status": {"controller": "c"},
     });
     item["spec"] = spec;
-    Resource::parse(item).unwrap()
+    Resource::parse(serde_json::from_value(item).unwrap())
 }
 
 impl World {
@@ -109,6 +111,14 @@ impl World {
         Ok(planned)
     }
 
+    /// Returns the only revocation, which must reduce a user or a role.
+    fn reduced(&self) -> PrincipalSpec {
+        match self.plan().revocations().as_slice() {
+            [Change::Principal(principal)] => principal.clone(),
+            changes => panic!("{changes:?}"),
+        }
+    }
+
     fn bucket_problem(&self, index: usize) -> Option<Reason> {
         self.plan()
             .bucket(&self.buckets[index])
@@ -124,6 +134,11 @@ fn photos(access: &str) -> Value {
 fn with(mut spec: Value, field: &str, value: Value) -> Value {
     spec[field] = value;
     spec
+}
+
+/// Adds a mistake that the definition of an access does not catch.
+fn invalid(spec: Value) -> Value {
+    with(spec, "secret", json!({"names": {"accessKey": "K", "secretKey": "K"}}))
 }
 
 fn reason(problem: Option<&Problem>) -> Option<Reason> {
@@ -210,16 +225,13 @@ fn withdrawn_consent_ends_a_grant_even_if_both_resources_are_invalid() {
     let mut world = World::new("*", shared("write"));
     world.apply("shop/app", photos("write")).unwrap();
     assert_eq!(
-        world.apply("shop/app", json!({"buckets": []})).err(),
+        world.apply("shop/app", invalid(photos("write"))).err(),
         Some(Reason::InvalidSpec)
     );
     assert!(world.plan().revocations().is_empty());
     for (spec, expected) in [(shared("read"), vec![Level::Read]), (json!({}), vec![])] {
         world.buckets = vec![resource("web/photos", with(spec, "unknown", json!(1)))];
-        let changes = world.plan().revocations();
-        let [Change::Principal(principal)] = changes.as_slice() else {
-            panic!("{changes:?}");
-        };
+        let principal = world.reduced();
         let levels: Vec<Level> = principal.grants.iter().map(|grant| grant.level).collect();
         assert_eq!(levels, expected);
         assert!(matches!(&principal.login, Login::Keys { kept, .. } if kept.len() == 1));
@@ -235,13 +247,99 @@ fn access_that_cannot_be_applied_keeps_only_what_it_still_lists() {
     world.options.issuer = None;
     let folder = json!([{"name": "photos", "folder": "a"}]);
     assert!(world.apply("web/app", keyless(folder)).is_err());
-    let changes = world.plan().revocations();
-    let [Change::Principal(principal)] = changes.as_slice() else {
-        panic!("{changes:?}");
-    };
+    let principal = world.reduced();
     let grants = principal.grants.iter();
     let rights: Vec<_> = grants.map(|one| (one.folder.as_str(), one.level)).collect();
     assert_eq!(rights, [("a/", Level::Read)]);
+}
+
+#[test]
+fn reduction_of_nested_folders_has_one_grant_for_each() {
+    let shared = |access: &str| json!({"shareWith": [{"namespace": "shop", "access": access}]});
+    let mut world = World::new("*", shared("write"));
+    let entry = |depth| json!({"name": "photos", "namespace": "web", "access": "write", "folder": "a/".repeat(depth)});
+    let spec = json!({"buckets": (0..32).map(entry).collect::<Vec<_>>()});
+    world.apply("shop/app", spec.clone()).unwrap();
+    world.apply("shop/app", invalid(spec)).unwrap_err();
+    world.buckets = vec![resource("web/photos", shared("read"))];
+    let levels: Vec<Level> = world.reduced().grants.iter().map(|grant| grant.level).collect();
+    assert_eq!(levels, [Level::Read; 32]);
+}
+
+#[test]
+fn invalid_or_oversized_access_still_gives_up_buckets_keys_and_its_role() {
+    let oversized = |spec| with(spec, "secret", json!({"extra": {"A": "x".repeat(70_000)}}));
+    for spoil in [invalid, oversized] {
+        let mut world = World::new("*", json!({}));
+        world.apply("web/app", photos("write")).unwrap();
+        world.apply("web/app", spoil(photos("read"))).unwrap_err();
+        assert_eq!(world.reduced().grants[0].level, Level::Read);
+
+        let rotated = with(with(photos("write"), "keyGeneration", json!(2)), "revokeKeysBefore", json!(2));
+        world.apply("web/app", spoil(rotated)).unwrap_err();
+        assert!(matches!(world.reduced().login, Login::Keys { kept, .. } if kept.is_empty()));
+
+        let keyless = |account: &str| with(photos("read"), "serviceAccount", json!(account));
+        for spec in [keyless("other"), photos("read")] {
+            let mut world = World::new("*", json!({}));
+            let role = world.apply("web/app", keyless("app")).unwrap().principal.name;
+            world.apply("web/app", spoil(spec)).unwrap_err();
+            assert_eq!(world.plan().revocations(), [Change::AbsentPrincipal(role)]);
+        }
+    }
+}
+
+#[test]
+fn access_that_the_controller_cannot_keep_in_memory_reaches_no_bucket() {
+    let mut world = World::new("*", json!({}));
+    world.apply("web/app", photos("write")).unwrap();
+    assert_eq!(world.plan().remaining_buckets(&world.accesses[0]), ["web-photos"]);
+    world.accesses[0].shed(Problem::new(Reason::LimitReached, "too large"));
+    assert!(world.reduced().grants.is_empty());
+    assert!(world.plan().remaining_buckets(&world.accesses[0]).is_empty());
+}
+
+#[test]
+fn owner_keeps_each_limit_that_its_rule_does_not_name() {
+    let by_hand = QuotaLimits {
+        objects: Some(10),
+        requests_per_second: NonZeroU32::new(5),
+        ..QuotaLimits::default()
+    };
+    for (rule, objects, rate) in [
+        ("web", Some(10), 5),
+        ("web,objects=none", None, 5),
+        ("web,objects=70,requests-per-second=9", Some(70), 9),
+    ] {
+        let mut world = World::new(rule, json!({}));
+        world.inventory.owners = vec![Owner { id: "c.web".to_owned(), quota: by_hand }];
+        let quota = world.plan().owner("web").quota;
+        assert_eq!(quota.bytes, Some(100 << 30), "{rule}");
+        assert_eq!(quota.objects, objects, "{rule}");
+        assert_eq!(quota.requests_per_second, NonZeroU32::new(rate), "{rule}");
+    }
+}
+
+#[test]
+fn namespace_without_any_name_gets_only_new_buckets_of_its_default_names() {
+    for (id, name, is_allowed) in [
+        ("shop/mine", "shop-orders", true),
+        ("shop/mine", "shop-us-orders", true),
+        ("shop/mine", "shop-eu-orders", false),
+        ("shop/mine", "web-orders", false),
+        ("shop/mine", "later-orders", false),
+        ("shop/mine", "shop", false),
+        ("shop-eu/mine", "shop-eu-orders", true),
+        ("trusted/mine", "orders", true),
+        ("web/old", "legacy", true),
+    ] {
+        let mut world = World::new("*,any-name=false", json!({}));
+        world.options.namespaces.push("trusted".parse().unwrap());
+        world.inventory.buckets[0].name = "legacy".to_owned();
+        world.buckets = vec![resource(id, json!({"bucketName": name})), resource("shop-eu/other", json!({}))];
+        let expected = (!is_allowed).then_some(Reason::BucketNameTaken);
+        assert_eq!(world.bucket_problem(0), expected, "{id} {name}");
+    }
 }
 
 #[test]

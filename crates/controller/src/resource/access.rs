@@ -3,17 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_access_admin::grants::{BucketFolder, Level};
+use cairn_config::prefix;
 use serde::Deserialize;
 
 use super::{Resource, Spec};
+use crate::options::NamespaceRule;
 
-const BUCKETS_MAX: usize = 32;
+/// Maximum number of entries of `buckets`.
+pub(crate) const BUCKETS_MAX: usize = 32;
 
 /// Highest generation of a key. The id of a key has six digits for it.
 const KEY_GENERATION_MAX: u32 = 999_999;
 
 /// Specification of a `BucketAccess`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct Access {
     pub(crate) buckets: Vec<Reference>,
@@ -24,13 +27,13 @@ pub(crate) struct Access {
     pub(crate) key_generation: u32,
     /// Lowest generation whose key stays valid.
     #[serde(default)]
-    pub(crate) revoke_keys_before: u32,
+    revoke_keys_before: u32,
     #[serde(default)]
     pub(crate) secret: SecretTemplate,
 }
 
 /// Entry of `buckets`, with either `name` or `bucket_name`.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct Reference {
     /// Name of a `Bucket` resource.
@@ -46,7 +49,7 @@ pub(crate) struct Reference {
 }
 
 /// Choices about the Secret.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct SecretTemplate {
     name: Option<String>,
@@ -107,6 +110,14 @@ impl Spec for Access {
             Some(name) => Err(format!("{name:?} is not a valid name in Kubernetes")),
             None => Ok(()),
         }
+    }
+
+    fn warning(&self) -> Option<String> {
+        self.buckets.iter().find_map(|reference| prefix::warning(&reference.folder))
+    }
+
+    fn limit(rule: &NamespaceRule) -> usize {
+        rule.accesses
     }
 }
 
@@ -170,6 +181,21 @@ impl SecretTemplate {
 }
 
 impl Resource<Access> {
+    /// Returns the entries of `buckets` that can be read, also of an invalid resource.
+    pub(crate) fn references(&self) -> &[Reference] {
+        &self.selectors.references
+    }
+
+    /// Returns the service account, also of an invalid resource.
+    pub(crate) fn service_account(&self) -> Option<&str> {
+        self.selectors.service_account.as_deref()
+    }
+
+    /// Whether the key of a generation stays valid, also for an invalid resource.
+    pub(crate) fn keeps_key(&self, generation: u32) -> bool {
+        u64::from(generation) >= self.selectors.revoke_keys_before
+    }
+
     pub(crate) fn secret_name<'a>(&'a self, spec: &'a Access) -> &'a str {
         spec.secret.name.as_deref().unwrap_or(&self.metadata.name)
     }

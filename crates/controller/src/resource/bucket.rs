@@ -1,19 +1,20 @@
 //! The kind `Bucket`.
 
 use cairn_access_admin::grants::Level;
-use cairn_config::values;
+use cairn_config::{prefix, values};
 use cairn_types::name::BucketName;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error};
 use serde_json::Value;
 
 use super::{Resource, Spec};
+use crate::options::NamespaceRule;
 
 /// Maximum length of each list.
 const ENTRIES_MAX: usize = 100;
 
 /// Specification of a `Bucket`. Versioning and lock stay as they are if left out, because both protect data.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct Bucket {
     pub(crate) versioning: Option<bool>,
@@ -24,7 +25,7 @@ pub(crate) struct Bucket {
 }
 
 /// Object Lock, with a default retention if any field is set.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Lock {
     pub(crate) mode: Option<String>,
@@ -32,7 +33,7 @@ pub(crate) struct Lock {
     pub(crate) years: Option<i64>,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Quota {
     #[serde(rename = "size", deserialize_with = "quantity")]
@@ -40,7 +41,7 @@ pub(crate) struct Quota {
     pub(crate) objects: Option<u64>,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct Expiry {
     pub(crate) prefix: String,
@@ -50,7 +51,7 @@ pub(crate) struct Expiry {
     pub(crate) upload_days: Option<u32>,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct Cors {
     pub(crate) allowed_origins: Vec<String>,
@@ -76,6 +77,14 @@ impl Spec for Bucket {
             }
             _ => Ok(()),
         }
+    }
+
+    fn warning(&self) -> Option<String> {
+        self.expiry.iter().find_map(|rule| prefix::warning(&rule.prefix))
+    }
+
+    fn limit(rule: &NamespaceRule) -> usize {
+        rule.buckets
     }
 }
 

@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 /// Type of the only condition, and its reason while it is true.
 const READY: &str = "Ready";
 
+/// Message of the condition while it is true. A warning may follow.
+const MATCHES: &str = "Cairn matches the resource";
+
 /// Longest message in characters. Kubernetes recommends 1 KiB for events.
 const MESSAGE_LEN_MAX: usize = 1_000;
 
@@ -76,6 +79,7 @@ pub(crate) enum Reason {
     TooManyKeys,
     PodIdentityDisabled,
     ServiceAccountNotFound,
+    AccessEnded,
 }
 
 /// Obstacle to a resource's readiness.
@@ -96,7 +100,7 @@ pub(crate) struct Event {
 
 impl Problem {
     pub(crate) fn new(reason: Reason, message: impl AsRef<str>) -> Self {
-        let message = message.as_ref().chars().take(MESSAGE_LEN_MAX).collect();
+        let message = shortened(message.as_ref());
         Self { reason, message }
     }
 
@@ -140,19 +144,17 @@ impl Status {
             || self.role_arn.is_some()
     }
 
-    /// Sets the condition `Ready`. An outage of Cairn is no news about a resource that is ready already.
-    pub(crate) fn conclude(&mut self, generation: i64, problem: Option<Problem>, now: Timestamp) {
-        let (status, reason, message) = match problem {
-            None => (
-                "True",
-                READY.to_owned(),
-                "Cairn matches the resource".to_owned(),
-            ),
-            Some(Problem {
+    /// Sets the condition `Ready` from a problem, or from a success that may have a warning about a prefix. An outage of
+    /// Cairn is no news about a resource that is ready already.
+    pub(crate) fn conclude(&mut self, generation: i64, outcome: Result<Option<String>, Problem>, now: Timestamp) {
+        let (status, reason, message) = match outcome {
+            Ok(None) => ("True", READY.to_owned(), MATCHES.to_owned()),
+            Ok(Some(warning)) => ("True", READY.to_owned(), shortened(&format!("{MATCHES}, but {warning}"))),
+            Err(Problem {
                 reason: Reason::StoreUnavailable,
                 ..
             }) if self.is_ready(generation) => return,
-            Some(Problem { reason, message }) => ("False", format!("{reason:?}"), message),
+            Err(Problem { reason, message }) => ("False", format!("{reason:?}"), message),
         };
         let last_transition_time = match self.ready() {
             Some(before) if before.status == status => before.last_transition_time.clone(),
@@ -197,9 +199,11 @@ impl Status {
             && (before.ready())
                 .is_none_or(|old| old.reason != ready.reason || old.message != ready.message)
         {
+            let is_doubtful = ready.reason == READY && ready.message != MATCHES;
+            let reason = if is_doubtful { "DoubtfulPrefix" } else { ready.reason.as_str() };
             events.push(Event {
-                is_warning: ready.reason != READY,
-                reason: ready.reason.clone(),
+                is_warning: reason != READY,
+                reason: reason.to_owned(),
                 message: ready.message.clone(),
             });
         }
@@ -209,6 +213,10 @@ impl Status {
     fn ready(&self) -> Option<&Condition> {
         self.conditions.iter().find(|one| one.r#type == READY)
     }
+}
+
+fn shortened(message: &str) -> String {
+    message.chars().take(MESSAGE_LEN_MAX).collect()
 }
 
 /// Formats a time in whole seconds, the precision that Kubernetes keeps.
@@ -225,7 +233,7 @@ mod tests {
     fn concluded(before: &Status, generation: i64, problem: Option<Problem>) -> Status {
         let mut status = before.clone();
         let now = Timestamp::from_millis(1_500 * generation.unsigned_abs());
-        status.conclude(generation, problem, now);
+        status.conclude(generation, problem.map_or(Ok(None), Err), now);
         status
     }
 
@@ -238,6 +246,20 @@ mod tests {
         let time = &second.conditions[0].last_transition_time;
         assert_eq!(time, "1970-01-01T00:00:01Z");
         assert!(second.events_since(&first).is_empty());
+    }
+
+    #[test]
+    fn doubtful_prefix_leaves_a_resource_ready_with_one_warning() {
+        let mut status = Status::default();
+        status.conclude(1, Ok(Some("the prefix is odd".to_owned())), Timestamp::from_millis(0));
+        assert!(status.is_ready(1));
+        let expected = Event {
+            is_warning: true,
+            reason: "DoubtfulPrefix".to_owned(),
+            message: "Cairn matches the resource, but the prefix is odd".to_owned(),
+        };
+        assert_eq!(status.events_since(&Status::default()), [expected]);
+        assert!(status.events_since(&status).is_empty());
     }
 
     #[test]
