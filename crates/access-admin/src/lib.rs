@@ -19,7 +19,7 @@ pub mod quotas;
 pub mod users;
 
 use cairn_admin_api::{ChangeError, upgrade};
-use cairn_identity::manager;
+use cairn_identity::managed;
 use cairn_policy::CanonicalId;
 use futures::future::BoxFuture;
 
@@ -47,7 +47,7 @@ impl AccessAdmin {
         let directory = self.users.directory().await?;
         let id = CanonicalId::parse(owner).ok();
         let entry = id.and_then(|id| directory.accounts().account(&id));
-        let name = entry.and_then(|entry| manager::of_owner(&entry.account));
+        let name = entry.and_then(|entry| managed::manager_of_owner(&entry.account));
         Ok(name.map(str::to_owned))
     }
 

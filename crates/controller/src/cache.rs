@@ -115,7 +115,9 @@ impl<S: Spec> KindCache<S> {
             let failure = match listed {
                 Err(error) => Some(format!("list {}: {error}", S::PLURAL)),
                 Ok(version) => match self.watch(source, version).await {
-                    Err(error) if !error.is_expired() => Some(format!("watch {}: {error}", S::PLURAL)),
+                    Err(error) if !error.is_expired() => {
+                        Some(format!("watch {}: {error}", S::PLURAL))
+                    }
                     _ => None,
                 },
             };
@@ -158,7 +160,9 @@ impl<S: Spec> KindCache<S> {
 
     fn has_room_for_left_out(&self) -> bool {
         let selection = self.selection.borrow();
-        selection.as_ref().is_some_and(Selection::has_room_for_left_out)
+        selection
+            .as_ref()
+            .is_some_and(Selection::has_room_for_left_out)
     }
 }
 
@@ -167,7 +171,9 @@ fn store<S: Spec>(selection: &mut Selection<S>, options: &Options, resource: Res
     if !is_own(options, &resource) {
         return selection.remove(&resource.metadata);
     }
-    let limit = options.rule(&resource.metadata.namespace).map_or(0, S::limit);
+    let limit = options
+        .rule(&resource.metadata.namespace)
+        .map_or(0, S::limit);
     selection.put(resource, limit);
     true
 }

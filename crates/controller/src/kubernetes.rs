@@ -238,7 +238,13 @@ impl ApiServer {
 impl ApiError {
     /// Whether the API server no longer has the changes after a resource version, so that a new list is needed.
     pub(crate) fn is_expired(&self) -> bool {
-        matches!(self, Self::Refused { status: StatusCode::GONE, .. })
+        matches!(
+            self,
+            Self::Refused {
+                status: StatusCode::GONE,
+                ..
+            }
+        )
     }
 
     /// Whether another writer was faster, so that the next pass decides anew.

@@ -211,7 +211,9 @@ mod tests {
             accesses: 3,
             quota_bytes: None,
             objects: Some(Limit { max: None }),
-            requests_per_second: Some(Limit { max: NonZeroU32::new(5) }),
+            requests_per_second: Some(Limit {
+                max: NonZeroU32::new(5),
+            }),
             may_publish: true,
             may_take_any_name: false,
         };
@@ -221,7 +223,15 @@ mod tests {
 
     #[test]
     fn invalid_rules_and_shares_are_refused() {
-        for typed in ["", "Web", "a.b", "web,shop", "web,buckets=-1", "web,public", "web,requests-per-second=0"] {
+        for typed in [
+            "",
+            "Web",
+            "a.b",
+            "web,shop",
+            "web,buckets=-1",
+            "web,public",
+            "web,requests-per-second=0",
+        ] {
             assert!(typed.parse::<NamespaceRule>().is_err(), "{typed}");
         }
         for typed in [

@@ -93,7 +93,13 @@ impl Pass<'_> {
             return;
         };
         let options = self.options;
-        let mut plan = Plan::new(options, self.names, inventory, buckets.iter().map(Rc::as_ref), accesses.iter().map(Rc::as_ref));
+        let mut plan = Plan::new(
+            options,
+            self.names,
+            inventory,
+            buckets.iter().map(Rc::as_ref),
+            accesses.iter().map(Rc::as_ref),
+        );
         self.revoke(&plan).await;
         self.limit_namespaces(&plan, inventory).await;
         for resource in buckets.iter().filter(|one| is_served(options, one)) {
@@ -152,7 +158,11 @@ impl Pass<'_> {
         let metadata = &resource.metadata;
         status.controller = Some(self.options.name.clone());
         let warning = resource.spec.as_ref().ok().and_then(S::warning);
-        status.conclude(metadata.generation, problem.map_or(Ok(warning), Err), self.now);
+        status.conclude(
+            metadata.generation,
+            problem.map_or(Ok(warning), Err),
+            self.now,
+        );
         if status == resource.status || self.write_status(resource, &status).await.is_none() {
             return;
         }

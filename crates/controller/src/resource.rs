@@ -107,7 +107,9 @@ impl<S: Spec> Resource<S> {
             Value::Object(fields) => fields,
             _ => Map::new(),
         };
-        let lists = ["shareWith", "buckets"].iter().filter_map(|name| fields.get(*name));
+        let lists = ["shareWith", "buckets"]
+            .iter()
+            .filter_map(|name| fields.get(*name));
         let mut spec_bytes: usize = lists.map(estimated_bytes).sum();
         let selectors = Selectors::take(&mut fields);
         let fields = Value::Object(fields);
@@ -150,10 +152,23 @@ impl<S> Resource<S> {
 impl Selectors {
     /// Reads the selectors, and removes those from `fields` that no [`Spec`] has.
     fn take(fields: &mut Map<String, Value>) -> Self {
-        let entries = fields.get("buckets").and_then(Value::as_array).into_iter().flatten();
-        let references = entries.take(BUCKETS_MAX).filter_map(|entry| Reference::deserialize(entry).ok()).collect();
-        let service_account = fields.get("serviceAccount").and_then(Value::as_str).map(str::to_owned);
-        let revoke_keys_before = fields.get("revokeKeysBefore").and_then(Value::as_u64).unwrap_or(0);
+        let entries = fields
+            .get("buckets")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten();
+        let references = entries
+            .take(BUCKETS_MAX)
+            .filter_map(|entry| Reference::deserialize(entry).ok())
+            .collect();
+        let service_account = fields
+            .get("serviceAccount")
+            .and_then(Value::as_str)
+            .map(str::to_owned);
+        let revoke_keys_before = fields
+            .get("revokeKeysBefore")
+            .and_then(Value::as_u64)
+            .unwrap_or(0);
         let mut take = |name: &str| fields.remove(name).unwrap_or_default();
         Self {
             controller: take("controller").as_str().map(str::to_owned),
@@ -186,7 +201,10 @@ fn parse_spec<S: Spec>(fields: &Value) -> Result<S, String> {
 fn estimated_bytes(value: &Value) -> usize {
     let content = match value {
         Value::Array(values) => values.iter().map(estimated_bytes).sum(),
-        Value::Object(fields) => fields.iter().map(|(name, value)| name.len() + estimated_bytes(value)).sum(),
+        Value::Object(fields) => fields
+            .iter()
+            .map(|(name, value)| name.len() + estimated_bytes(value))
+            .sum(),
         scalar => scalar.to_string().len(),
     };
     VALUE_BYTES + content

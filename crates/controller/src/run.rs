@@ -64,7 +64,11 @@ impl Controller {
     /// When the address for probes cannot be used.
     pub fn run(self) -> LocalBoxFuture<'static, Result<()>> {
         Box::pin(async move {
-            let Self { options, api, store } = self;
+            let Self {
+                options,
+                api,
+                store,
+            } = self;
             let is_ready = Cell::new(false);
             let cache = Cache::new();
             let mut passes = Passes {
@@ -74,7 +78,10 @@ impl Controller {
                 ca: None,
                 failures: BTreeSet::new(),
             };
-            let work = future::join(cache.follow(&api, &options), passes.repeat(&cache, &is_ready));
+            let work = future::join(
+                cache.follow(&api, &options),
+                passes.repeat(&cache, &is_ready),
+            );
             let Some(address) = options.health_address else {
                 work.await;
                 return Ok(());

@@ -54,7 +54,9 @@ impl<S: Spec> Selection<S> {
         let namespace = entry.or_insert_with(|| Namespace::new(limit));
         namespace.insert(Rc::new(resource));
         self.len += 1;
-        if (namespace.waiting > WAITING_MAX || self.len > RESOURCES_MAX) && namespace.leave_out_youngest() {
+        if (namespace.waiting > WAITING_MAX || self.len > RESOURCES_MAX)
+            && namespace.leave_out_youngest()
+        {
             self.len -= 1;
         }
         namespace.fit();
@@ -106,7 +108,9 @@ impl<S: Spec> Namespace<S> {
             resources: BTreeMap::new(),
             waiting: 0,
             bytes: 0,
-            bytes_max: limit.saturating_mul(BYTES_PER_RESOURCE).max(NAMESPACE_BYTES_MIN),
+            bytes_max: limit
+                .saturating_mul(BYTES_PER_RESOURCE)
+                .max(NAMESPACE_BYTES_MIN),
             is_crowded: false,
         }
     }
@@ -114,7 +118,8 @@ impl<S: Spec> Namespace<S> {
     fn insert(&mut self, resource: Rc<Resource<S>>) {
         self.waiting += usize::from(!resource.status.is_applied());
         self.bytes += resource.kept_bytes();
-        self.resources.insert(resource.metadata.name.clone(), resource);
+        self.resources
+            .insert(resource.metadata.name.clone(), resource);
     }
 
     fn remove(&mut self, name: &str) -> Option<Rc<Resource<S>>> {
@@ -140,10 +145,16 @@ impl<S: Spec> Namespace<S> {
     /// others that have.
     fn fit(&mut self) {
         while self.bytes > self.bytes_max {
-            let applied = self.resources.values().filter(|resource| resource.status.is_applied());
+            let applied = self
+                .resources
+                .values()
+                .filter(|resource| resource.status.is_applied());
             let applied_bytes: usize = applied.map(|resource| resource.kept_bytes()).sum();
             let sheds_applied = applied_bytes > self.bytes_max;
-            let candidates = self.resources.values_mut().filter(|resource| resource.status.is_applied() == sheds_applied);
+            let candidates = self
+                .resources
+                .values_mut()
+                .filter(|resource| resource.status.is_applied() == sheds_applied);
             let Some(largest) = candidates.max_by_key(|resource| resource.kept_bytes()) else {
                 return;
             };
@@ -182,16 +193,22 @@ mod tests {
         Resource::parse(serde_json::from_value(item).unwrap())
     }
 
-    fn seconds(selection: &Selection<Bucket>, is_counted: fn(&Resource<Bucket>) -> bool) -> Vec<usize> {
+    fn seconds(
+        selection: &Selection<Bucket>,
+        is_counted: fn(&Resource<Bucket>) -> bool,
+    ) -> Vec<usize> {
         let resources = selection.resources();
         let counted = resources.iter().filter(|resource| is_counted(resource));
-        counted.map(|resource| resource.metadata.name.parse().unwrap()).collect()
+        counted
+            .map(|resource| resource.metadata.name.parse().unwrap())
+            .collect()
     }
 
     #[test]
     fn flood_displaces_neither_applied_resources_nor_other_namespaces() {
         let mut selection = Selection::new();
-        let plain = |namespace, second, status: Value| bucket(namespace, second, &Value::Null, &status);
+        let plain =
+            |namespace, second, status: Value| bucket(namespace, second, &Value::Null, &status);
         selection.put(plain("web", 9_000, json!({"bucketName": "photos"})), 20);
         for second in (0..1_000).rev() {
             selection.put(plain("web", second, json!({"controller": "c"})), 20);
@@ -221,7 +238,10 @@ mod tests {
         assert_eq!(seconds(&selection, |resource| resource.spec.is_err()), [1]);
 
         selection.put(bucket("web", 6, &large, &applied), 20);
-        assert_eq!(seconds(&selection, |resource| resource.spec.is_err()), [1, 6]);
+        assert_eq!(
+            seconds(&selection, |resource| resource.spec.is_err()),
+            [1, 6]
+        );
         assert!(!selection.has_room_for_left_out());
         selection.put(bucket("web", 3, &json!({}), &applied), 20);
         assert!(selection.has_room_for_left_out());

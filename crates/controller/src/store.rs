@@ -182,7 +182,8 @@ impl Store {
             Ok(Outcome::BucketTaken) => Problem::bucket_taken(name),
             Ok(Outcome::NameInUse { manager }) => name_in_use(name, manager.as_deref()),
             Err(CommandError::Refused {
-                status: StatusCode::BAD_REQUEST | StatusCode::CONFLICT | StatusCode::PAYLOAD_TOO_LARGE,
+                status:
+                    StatusCode::BAD_REQUEST | StatusCode::CONFLICT | StatusCode::PAYLOAD_TOO_LARGE,
                 text,
                 ..
             }) => Problem::new(Reason::Refused, text),

@@ -5,7 +5,7 @@
 
 mod limiter;
 
-use cairn_identity::manager;
+use cairn_identity::managed;
 use cairn_policy::Identity;
 use cairn_runtime::Tasks;
 use cairn_s3::code::Code;
@@ -31,7 +31,7 @@ impl Gateway {
             return Ok(());
         };
         // First, so that a namespace beyond its rate takes nothing from the account that all namespaces share.
-        if let Some(owner) = manager::charged_owner(signer) {
+        if let Some(owner) = managed::charged_owner(signer) {
             self.limits.charge_account(&owner).await?;
         }
         Ok(self.limits.charge_account(&signer.id).await?)

@@ -37,12 +37,12 @@ pub use directory::{AWS_ACCOUNT, DEFAULT_ACCOUNT, Directory, PolicyUsage};
 pub use error::{IdentityError, LookupError};
 pub use key_pair::KeyPair;
 pub use limits::Limits;
-pub use record::{manager, minio};
 pub use record::{
     AccessKey, Entity, Group, IamRecord, KeyTerms, Kind, LastUse, ManagedPolicy, OidcProvider,
     Permissions, PolicyHolder, PolicyVersion, Record, Role, StoredGrant, Tag, Trust, User,
     UserKind,
 };
+pub use record::{managed, minio};
 pub use service::{
     EndedGrants, IdentityConfig, IdentityService, IssuedSession, SessionSource, SessionSubject,
     Signer,

@@ -3,7 +3,7 @@
 
 pub(crate) mod id;
 mod key_terms;
-pub mod manager;
+pub mod managed;
 pub mod minio;
 mod permissions;
 mod stored;

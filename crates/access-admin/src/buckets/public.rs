@@ -190,14 +190,18 @@ pub fn close(policy: &Value, bucket: &BucketName) -> Closing {
 /// denial.
 pub fn with_denials_of(required: &Value, current: &Value) -> Option<Value> {
     let (denials, _) = split(current, |statement| {
-        statement.get("Effect").is_some_and(|effect| effect == "Deny")
+        statement
+            .get("Effect")
+            .is_some_and(|effect| effect == "Deny")
     });
     if denials.is_empty() {
         return None;
     }
     let all = [statements(required), &denials].concat();
     let is_unchanged = all.len() == statements(current).len()
-        && all.iter().all(|statement| statements(current).contains(statement));
+        && all
+            .iter()
+            .all(|statement| statements(current).contains(statement));
     Some(if is_unchanged {
         current.clone()
     } else {

@@ -7,7 +7,7 @@ use cairn_admin_api::ChangeError;
 use cairn_cluster_client::MutateError;
 use cairn_identity::{
     DEFAULT_ACCOUNT, Directory, EndedGrants, IdentityError, KeyPair, Kind, Permissions,
-    StoredGrant, Transaction, User, manager,
+    StoredGrant, Transaction, User, managed,
 };
 use cairn_policy::Resource;
 use cairn_types::namespace::Refusal;
@@ -426,7 +426,7 @@ impl Grants {
     fn manager_of(&self, who: &Person) -> Option<String> {
         let directory = self.identities.last_known();
         let holder = Holder::by_arn(&directory, &who.arn)?;
-        manager::of_principal(holder.entity()).map(str::to_owned)
+        managed::manager_of_principal(holder.entity()).map(str::to_owned)
     }
 }
 

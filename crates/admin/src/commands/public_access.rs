@@ -128,7 +128,13 @@ pub(crate) async fn close(admin: &Admin, request: CloseRequest) -> Result<Closed
         let closing = public::close(&settings.policy, &name);
         let mut block = with_blocks(settings.block, &closing.lifted, true);
         // A manager would store its policy again, but never lifts a block.
-        if !closing.removed.is_empty() && admin.access.manager_of(&current.bucket.owner).await?.is_some() {
+        if !closing.removed.is_empty()
+            && admin
+                .access
+                .manager_of(&current.bucket.owner)
+                .await?
+                .is_some()
+        {
             block.block_public_policy = true;
             block.restrict_public_buckets = true;
         }

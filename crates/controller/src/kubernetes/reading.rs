@@ -111,15 +111,23 @@ impl ApiServer {
         idle_timeout: Duration,
     ) -> Result<Objects, ApiError> {
         let mut request = self.request(Method::GET, path, None).await?;
-        request.headers_mut().insert(header::HOST, self.client.host());
+        request
+            .headers_mut()
+            .insert(header::HOST, self.client.host());
         let response = in_time(idle_timeout, self.client.open(request)).await?;
         let status = response.status();
         if status.is_success() {
-            return Ok(Objects::new(response.into_body(), object_depth, idle_timeout));
+            return Ok(Objects::new(
+                response.into_body(),
+                object_depth,
+                idle_timeout,
+            ));
         }
         let mut body = Objects::new(response.into_body(), 0, REQUEST_TIMEOUT);
         let details: Option<Value> = body.next().await.unwrap_or_default();
-        let text = details.map(|details| details.to_string()).unwrap_or_default();
+        let text = details
+            .map(|details| details.to_string())
+            .unwrap_or_default();
         Err(refusal(status, text.as_bytes()))
     }
 }
@@ -129,7 +137,9 @@ impl Watch {
     pub(crate) async fn next<S: Spec>(&mut self) -> Result<Option<Update<S>>, ApiError> {
         while let Some(event) = self.events.next::<WatchEvent>().await? {
             let update = match event {
-                WatchEvent::Added(item) | WatchEvent::Modified(item) => Update::Stored(Resource::parse(item)),
+                WatchEvent::Added(item) | WatchEvent::Modified(item) => {
+                    Update::Stored(Resource::parse(item))
+                }
                 WatchEvent::Deleted(item) => Update::Deleted(Resource::parse(item)),
                 WatchEvent::Bookmark(bookmark) => {
                     self.version = bookmark.metadata.resource_version;
@@ -137,7 +147,8 @@ impl Watch {
                 }
                 WatchEvent::Error(Failure { code, message }) => {
                     return Err(ApiError::Refused {
-                        status: StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
+                        status: StatusCode::from_u16(code)
+                            .unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
                         message,
                         fields: Vec::new(),
                     });
@@ -225,9 +236,17 @@ mod tests {
             events: objects(&events.map(|event| event.to_string()).join("\n"), 0, 16),
             version: "1".to_owned(),
         };
-        assert!(matches!(watch.next::<Bucket>().await, Ok(Some(Update::Deleted(_)))));
+        assert!(matches!(
+            watch.next::<Bucket>().await,
+            Ok(Some(Update::Deleted(_)))
+        ));
         assert_eq!(watch.version, "7");
-        assert!(watch.next::<Bucket>().await.is_err_and(|error| error.is_expired()));
+        assert!(
+            watch
+                .next::<Bucket>()
+                .await
+                .is_err_and(|error| error.is_expired())
+        );
         assert_eq!(watch.version, "9");
     }
 }

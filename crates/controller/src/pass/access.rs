@@ -22,12 +22,17 @@ impl Pass<'_> {
         is_due: bool,
     ) -> Result<(), Problem> {
         self.check_revocation(resource, status)?;
-        let spec = resource.spec.as_ref().map_err(|problem| describe_unapplied(plan, resource, problem, status))?;
+        let spec = resource
+            .spec
+            .as_ref()
+            .map_err(|problem| describe_unapplied(plan, resource, problem, status))?;
         let AccessPlan {
             principal,
             known_buckets,
             problem,
-        } = plan.access(resource, spec).map_err(|problem| describe_unapplied(plan, resource, &problem, status))?;
+        } = plan
+            .access(resource, spec)
+            .map_err(|problem| describe_unapplied(plan, resource, &problem, status))?;
         let held = plan.principal(&principal.name);
         let change = Change::Principal(principal.clone());
         let result = self.store.ensure(&self.names.manager, change, held).await;
@@ -75,9 +80,16 @@ impl Pass<'_> {
     }
 
     /// Fails if this pass could not reduce the rights of an access.
-    fn check_revocation(&self, resource: &Resource<Access>, status: &mut Status) -> Result<(), Problem> {
+    fn check_revocation(
+        &self,
+        resource: &Resource<Access>,
+        status: &mut Status,
+    ) -> Result<(), Problem> {
         let names = self.names.principals(&resource.metadata);
-        let Some(problem) = names.iter().find_map(|name| self.progress.revocations.get(name)) else {
+        let Some(problem) = names
+            .iter()
+            .find_map(|name| self.progress.revocations.get(name))
+        else {
             return Ok(());
         };
         if problem.reason == Reason::AccessEnded {
@@ -164,11 +176,19 @@ impl Pass<'_> {
 
 /// Records the buckets that are left to an access which cannot be applied. Returns its problem, which reports the loss of
 /// the last one.
-fn describe_unapplied(plan: &Plan<'_>, resource: &Resource<Access>, problem: &Problem, status: &mut Status) -> Problem {
+fn describe_unapplied(
+    plan: &Plan<'_>,
+    resource: &Resource<Access>,
+    problem: &Problem,
+    status: &mut Status,
+) -> Problem {
     let remaining = plan.remaining_buckets(resource);
     status.buckets = (!remaining.is_empty()).then(|| remaining.join(","));
     if remaining.is_empty() && status.secret_name.is_some() {
-        return Problem::new(problem.reason, format!("the access has ended: {}", problem.message));
+        return Problem::new(
+            problem.reason,
+            format!("the access has ended: {}", problem.message),
+        );
     }
     problem.clone()
 }

@@ -17,7 +17,10 @@ impl Pass<'_> {
                 && self.options.rule(namespace).is_some()
                 && let Err(problem) = self.apply_owner(plan, inventory, namespace).await
             {
-                self.fail(format!("limit the namespace {namespace}: {}", problem.message));
+                self.fail(format!(
+                    "limit the namespace {namespace}: {}",
+                    problem.message
+                ));
             }
         }
     }
@@ -39,7 +42,11 @@ impl Pass<'_> {
         }
         self.settle(result)?;
         // An owner who has withdrawn a share must not see `Ready` before the access has ended.
-        if self.progress.unrevoked_buckets.contains(&resource.bucket_name()) {
+        if self
+            .progress
+            .unrevoked_buckets
+            .contains(&resource.bucket_name())
+        {
             return Err(Problem::store_unavailable());
         }
         plan.check_public(resource)

@@ -26,10 +26,15 @@ impl Pass<'_> {
                 }
                 Change::Owner(_) => continue,
             };
-            let grants = plan.principal(&principal).into_iter().flat_map(|held| &held.grants);
+            let grants = plan
+                .principal(&principal)
+                .into_iter()
+                .flat_map(|held| &held.grants);
             let buckets = grants.map(|grant| grant.bucket.clone());
             self.progress.unrevoked_buckets.extend(buckets);
-            self.progress.revocations.insert(principal, Problem::store_unavailable());
+            self.progress
+                .revocations
+                .insert(principal, Problem::store_unavailable());
         }
     }
 
@@ -37,12 +42,19 @@ impl Pass<'_> {
     async fn reduce_or_delete(&mut self, change: &Change) -> Result<(), StoreError> {
         let manager = &self.names.manager;
         let result = self.store.apply(manager, change.clone()).await;
-        let (Change::Principal(principal), Err(StoreError::Refused(refusal))) = (change, &result) else {
+        let (Change::Principal(principal), Err(StoreError::Refused(refusal))) = (change, &result)
+        else {
             return result.map(drop);
         };
         let name = &principal.name;
-        self.store.apply(manager, Change::AbsentPrincipal(name.clone())).await?;
-        tracing::warn!(name, error = refusal.message, "deleted an access whose rights could not be reduced");
+        self.store
+            .apply(manager, Change::AbsentPrincipal(name.clone()))
+            .await?;
+        tracing::warn!(
+            name,
+            error = refusal.message,
+            "deleted an access whose rights could not be reduced"
+        );
         let message = format!(
             "the keys or the role were deleted, because Cairn refused to reduce their rights: {}",
             refusal.message

@@ -79,7 +79,11 @@ impl Plan<'_> {
     }
 
     /// Returns the controller's keys of a user that the resource has not revoked, oldest generation first.
-    pub(super) fn valid_keys(&self, held: &HeldPrincipal, resource: &Resource<Access>) -> Vec<String> {
+    pub(super) fn valid_keys(
+        &self,
+        held: &HeldPrincipal,
+        resource: &Resource<Access>,
+    ) -> Vec<String> {
         let mut keys: Vec<String> = held.keys.iter().map(|key| key.id.clone()).collect();
         keys.retain(|id| {
             let generation = self.names.generation(&resource.metadata, id);

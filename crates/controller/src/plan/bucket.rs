@@ -131,10 +131,16 @@ impl Plan<'_> {
     /// Fails if a namespace may take only its default names, and this is none. Of the namespaces `shop` and `shop-eu`,
     /// the names that begin with `shop-eu-` are the latter's.
     fn check_own_name(&self, namespace: &str, name: &str) -> Result<(), Problem> {
-        if self.options.rule(namespace).is_some_and(|rule| rule.may_take_any_name) {
+        if self
+            .options
+            .rule(namespace)
+            .is_some_and(|rule| rule.may_take_any_name)
+        {
             return Ok(());
         }
-        let mut starts = name.rmatch_indices('-').filter_map(|(index, _)| name.get(..index));
+        let mut starts = name
+            .rmatch_indices('-')
+            .filter_map(|(index, _)| name.get(..index));
         let is_known = |start: &&str| self.options.names(start) || self.usage.contains_key(*start);
         match starts.find(is_known) {
             Some(start) if start == namespace => Ok(()),

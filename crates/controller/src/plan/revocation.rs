@@ -80,7 +80,9 @@ impl Plan<'_> {
             .collect();
         let kept = self.valid_keys(held, resource);
         let has_only_allowed = held.grants.iter().all(|grant| {
-            allowed.iter().any(|other| overlap(grant, other).as_ref() == Some(grant))
+            allowed
+                .iter()
+                .any(|other| overlap(grant, other).as_ref() == Some(grant))
         });
         if has_only_allowed && kept.len() == held.keys.len() {
             return None;
@@ -128,7 +130,9 @@ fn intersection(held: &[BucketGrant], allowed: &[BucketGrant]) -> Vec<BucketGran
     for grant in held {
         for part in allowed.iter().filter_map(|other| overlap(grant, other)) {
             let level = part.level;
-            let kept = by_folder.entry((part.bucket.clone(), part.folder.clone())).or_insert(part);
+            let kept = by_folder
+                .entry((part.bucket.clone(), part.folder.clone()))
+                .or_insert(part);
             kept.level = kept.level.max(level);
         }
     }

@@ -4,7 +4,9 @@ use std::time::Duration;
 use cairn_access_admin::buckets::QuotaLimits;
 use cairn_policy::CannedPolicy;
 use cairn_provisioning::declaration::bucket::PolicySpec;
-use cairn_provisioning::managed::{Change, HeldBucket, HeldKey, Login, Owner, PrincipalSpec, SecretText};
+use cairn_provisioning::managed::{
+    Change, HeldBucket, HeldKey, Login, Owner, PrincipalSpec, SecretText,
+};
 use serde_json::{Value, json};
 
 use super::*;
@@ -138,7 +140,11 @@ fn with(mut spec: Value, field: &str, value: Value) -> Value {
 
 /// Adds a mistake that the definition of an access does not catch.
 fn invalid(spec: Value) -> Value {
-    with(spec, "secret", json!({"names": {"accessKey": "K", "secretKey": "K"}}))
+    with(
+        spec,
+        "secret",
+        json!({"names": {"accessKey": "K", "secretKey": "K"}}),
+    )
 }
 
 fn reason(problem: Option<&Problem>) -> Option<Reason> {
@@ -262,7 +268,12 @@ fn reduction_of_nested_folders_has_one_grant_for_each() {
     world.apply("shop/app", spec.clone()).unwrap();
     world.apply("shop/app", invalid(spec)).unwrap_err();
     world.buckets = vec![resource("web/photos", shared("read"))];
-    let levels: Vec<Level> = world.reduced().grants.iter().map(|grant| grant.level).collect();
+    let levels: Vec<Level> = world
+        .reduced()
+        .grants
+        .iter()
+        .map(|grant| grant.level)
+        .collect();
     assert_eq!(levels, [Level::Read; 32]);
 }
 
@@ -275,14 +286,22 @@ fn invalid_or_oversized_access_still_gives_up_buckets_keys_and_its_role() {
         world.apply("web/app", spoil(photos("read"))).unwrap_err();
         assert_eq!(world.reduced().grants[0].level, Level::Read);
 
-        let rotated = with(with(photos("write"), "keyGeneration", json!(2)), "revokeKeysBefore", json!(2));
+        let rotated = with(
+            with(photos("write"), "keyGeneration", json!(2)),
+            "revokeKeysBefore",
+            json!(2),
+        );
         world.apply("web/app", spoil(rotated)).unwrap_err();
         assert!(matches!(world.reduced().login, Login::Keys { kept, .. } if kept.is_empty()));
 
         let keyless = |account: &str| with(photos("read"), "serviceAccount", json!(account));
         for spec in [keyless("other"), photos("read")] {
             let mut world = World::new("*", json!({}));
-            let role = world.apply("web/app", keyless("app")).unwrap().principal.name;
+            let role = world
+                .apply("web/app", keyless("app"))
+                .unwrap()
+                .principal
+                .name;
             world.apply("web/app", spoil(spec)).unwrap_err();
             assert_eq!(world.plan().revocations(), [Change::AbsentPrincipal(role)]);
         }
@@ -293,10 +312,18 @@ fn invalid_or_oversized_access_still_gives_up_buckets_keys_and_its_role() {
 fn access_that_the_controller_cannot_keep_in_memory_reaches_no_bucket() {
     let mut world = World::new("*", json!({}));
     world.apply("web/app", photos("write")).unwrap();
-    assert_eq!(world.plan().remaining_buckets(&world.accesses[0]), ["web-photos"]);
+    assert_eq!(
+        world.plan().remaining_buckets(&world.accesses[0]),
+        ["web-photos"]
+    );
     world.accesses[0].shed(Problem::new(Reason::LimitReached, "too large"));
     assert!(world.reduced().grants.is_empty());
-    assert!(world.plan().remaining_buckets(&world.accesses[0]).is_empty());
+    assert!(
+        world
+            .plan()
+            .remaining_buckets(&world.accesses[0])
+            .is_empty()
+    );
 }
 
 #[test]
@@ -312,7 +339,10 @@ fn owner_keeps_each_limit_that_its_rule_does_not_name() {
         ("web,objects=70,requests-per-second=9", Some(70), 9),
     ] {
         let mut world = World::new(rule, json!({}));
-        world.inventory.owners = vec![Owner { id: "c.web".to_owned(), quota: by_hand }];
+        world.inventory.owners = vec![Owner {
+            id: "c.web".to_owned(),
+            quota: by_hand,
+        }];
         let quota = world.plan().owner("web").quota;
         assert_eq!(quota.bytes, Some(100 << 30), "{rule}");
         assert_eq!(quota.objects, objects, "{rule}");
@@ -336,7 +366,10 @@ fn namespace_without_any_name_gets_only_new_buckets_of_its_default_names() {
         let mut world = World::new("*,any-name=false", json!({}));
         world.options.namespaces.push("trusted".parse().unwrap());
         world.inventory.buckets[0].name = "legacy".to_owned();
-        world.buckets = vec![resource(id, json!({"bucketName": name})), resource("shop-eu/other", json!({}))];
+        world.buckets = vec![
+            resource(id, json!({"bucketName": name})),
+            resource("shop-eu/other", json!({})),
+        ];
         let expected = (!is_allowed).then_some(Reason::BucketNameTaken);
         assert_eq!(world.bucket_problem(0), expected, "{id} {name}");
     }

@@ -113,7 +113,9 @@ impl Spec for Access {
     }
 
     fn warning(&self) -> Option<String> {
-        self.buckets.iter().find_map(|reference| prefix::warning(&reference.folder))
+        self.buckets
+            .iter()
+            .find_map(|reference| prefix::warning(&reference.folder))
     }
 
     fn limit(rule: &NamespaceRule) -> usize {

@@ -80,7 +80,9 @@ impl Spec for Bucket {
     }
 
     fn warning(&self) -> Option<String> {
-        self.expiry.iter().find_map(|rule| prefix::warning(&rule.prefix))
+        self.expiry
+            .iter()
+            .find_map(|rule| prefix::warning(&rule.prefix))
     }
 
     fn limit(rule: &NamespaceRule) -> usize {

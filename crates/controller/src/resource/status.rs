@@ -146,10 +146,19 @@ impl Status {
 
     /// Sets the condition `Ready` from a problem, or from a success that may have a warning about a prefix. An outage of
     /// Cairn is no news about a resource that is ready already.
-    pub(crate) fn conclude(&mut self, generation: i64, outcome: Result<Option<String>, Problem>, now: Timestamp) {
+    pub(crate) fn conclude(
+        &mut self,
+        generation: i64,
+        outcome: Result<Option<String>, Problem>,
+        now: Timestamp,
+    ) {
         let (status, reason, message) = match outcome {
             Ok(None) => ("True", READY.to_owned(), MATCHES.to_owned()),
-            Ok(Some(warning)) => ("True", READY.to_owned(), shortened(&format!("{MATCHES}, but {warning}"))),
+            Ok(Some(warning)) => (
+                "True",
+                READY.to_owned(),
+                shortened(&format!("{MATCHES}, but {warning}")),
+            ),
             Err(Problem {
                 reason: Reason::StoreUnavailable,
                 ..
@@ -200,7 +209,11 @@ impl Status {
                 .is_none_or(|old| old.reason != ready.reason || old.message != ready.message)
         {
             let is_doubtful = ready.reason == READY && ready.message != MATCHES;
-            let reason = if is_doubtful { "DoubtfulPrefix" } else { ready.reason.as_str() };
+            let reason = if is_doubtful {
+                "DoubtfulPrefix"
+            } else {
+                ready.reason.as_str()
+            };
             events.push(Event {
                 is_warning: reason != READY,
                 reason: reason.to_owned(),
@@ -251,7 +264,11 @@ mod tests {
     #[test]
     fn doubtful_prefix_leaves_a_resource_ready_with_one_warning() {
         let mut status = Status::default();
-        status.conclude(1, Ok(Some("the prefix is odd".to_owned())), Timestamp::from_millis(0));
+        status.conclude(
+            1,
+            Ok(Some("the prefix is odd".to_owned())),
+            Timestamp::from_millis(0),
+        );
         assert!(status.is_ready(1));
         let expected = Event {
             is_warning: true,

@@ -6,7 +6,7 @@ use cairn_access_admin::buckets::ROOT_NAME;
 use cairn_access_admin::grants::Level;
 use cairn_access_admin::{AccessAdmin, quotas};
 use cairn_admin_api::ChangeError;
-use cairn_identity::manager::label_of;
+use cairn_identity::managed::label_of;
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, PolicyHolder, Role, StoredGrant, User};
 use cairn_types::namespace::root::BucketEntry;
 use futures::future::{BoxFuture, try_join_all};

@@ -58,7 +58,7 @@ pub struct PrincipalSpec {
     /// Name, by the rules of IAM.
     pub name: String,
     /// Text of at most 256 bytes that the inventory returns, such as a namespace. It also selects the owner whose
-    /// rates apply: see [`cairn_identity::manager::charged_owner`].
+    /// rates apply: see [`cairn_identity::managed::charged_owner`].
     pub label: String,
     /// All grants. Of several for one place, the highest level counts.
     pub grants: Vec<BucketGrant>,

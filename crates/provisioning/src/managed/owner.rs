@@ -3,7 +3,7 @@
 use cairn_access_admin::AccessAdmin;
 use cairn_access_admin::users::{Subject, UserSpec, parse_id};
 use cairn_admin_api::ChangeError;
-use cairn_identity::manager::of_owner;
+use cairn_identity::managed::manager_of_owner;
 
 use super::model::{Outcome, Owner};
 use super::ownership::Manager;
@@ -30,7 +30,7 @@ pub(super) async fn apply(
     let stored = directory.accounts().account(&account.id);
     match stored {
         Some(entry) if manager.has_owner(&entry.account) => {}
-        Some(entry) => return Ok(Outcome::in_use_by(of_owner(&entry.account))),
+        Some(entry) => return Ok(Outcome::in_use_by(manager_of_owner(&entry.account))),
         None => {
             admin
                 .users
@@ -58,7 +58,7 @@ pub(super) async fn apply_bucket(
         return Err(ChangeError::Refused(format!("user {owner} does not exist")));
     };
     if !manager.has_owner(&entry.account) {
-        return Ok(Outcome::in_use_by(of_owner(&entry.account)));
+        return Ok(Outcome::in_use_by(manager_of_owner(&entry.account)));
     }
     let name = bucket_name(&spec.name).map_err(ProvisionError::from)?;
     let existing = admin.grants.find_bucket(&name).await?;

@@ -1,9 +1,9 @@
-//! Marks of a manager on its owners, users and roles: see [`cairn_identity::manager`].
+//! Marks of a manager on its owners, users and roles: see [`cairn_identity::managed`].
 //!
 //! They are stored in the write that creates their bearer, so no interruption leaves one without them.
 
 use cairn_admin_api::ChangeError;
-use cairn_identity::manager::{DISPLAY_PREFIX, LABEL_TAG, MANAGER_TAG, of_owner, of_principal};
+use cairn_identity::managed::{DISPLAY_PREFIX, LABEL_TAG, MANAGER_TAG, manager_of_owner, manager_of_principal};
 use cairn_identity::{Entity, Tag};
 use cairn_types::account::Account;
 
@@ -35,11 +35,11 @@ impl<'a> Manager<'a> {
     }
 
     pub(super) fn has_owner(self, account: &Account) -> bool {
-        of_owner(account) == Some(self.0)
+        manager_of_owner(account) == Some(self.0)
     }
 
     pub(super) fn has_principal(self, entity: &Entity) -> bool {
-        of_principal(entity) == Some(self.0)
+        manager_of_principal(entity) == Some(self.0)
     }
 
     /// Tags a user or a role. Its other tags stay, in their order.

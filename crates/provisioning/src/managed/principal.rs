@@ -6,7 +6,7 @@ use cairn_access_admin::AccessAdmin;
 use cairn_access_admin::buckets::ROOT_NAME;
 use cairn_access_admin::grants::{BucketFolder, Level, check_name};
 use cairn_admin_api::ChangeError;
-use cairn_identity::manager::of_principal;
+use cairn_identity::managed::manager_of_principal;
 use cairn_identity::{
     DEFAULT_ACCOUNT, KeyTerms, Kind, Limits, PolicyHolder, Role, StoredGrant, Transaction, User,
 };
@@ -188,7 +188,7 @@ impl<'a> DesiredPrincipal<'a> {
         let mut record = match transaction.directory().find::<R>(DEFAULT_ACCOUNT, name) {
             None => transaction.create::<R>(DEFAULT_ACCOUNT, name, "/"),
             Some(stored) if self.manager.has_principal(stored.entity()) => stored.clone(),
-            Some(stored) => return Err(of_principal(stored.entity())),
+            Some(stored) => return Err(manager_of_principal(stored.entity())),
         };
         self.manager.tag(record.entity_mut(), &self.spec.label);
         let permissions = record.permissions_mut();

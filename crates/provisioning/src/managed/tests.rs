@@ -3,7 +3,7 @@ use std::num::NonZeroU32;
 
 use cairn_access_admin::buckets::QuotaLimits;
 use cairn_access_admin::grants::Level;
-use cairn_identity::manager::charged_owner;
+use cairn_identity::managed::charged_owner;
 use cairn_identity::{DEFAULT_ACCOUNT, Role, User};
 use cairn_policy::CannedPolicy;
 use cairn_types::name::BucketName;
@@ -236,7 +236,8 @@ async fn rate_and_denials_of_the_administrator_outlast_every_change_of_a_bucket(
         let settings: &BucketSettings = &current.settings;
         let bytes = Some(1 << 30);
         assert_eq!(settings.quota, Quota { bytes, ..limited });
-        let stored: Value = serde_json::from_slice(settings.policy.as_ref().unwrap().text.text()).unwrap();
+        let stored: Value =
+            serde_json::from_slice(settings.policy.as_ref().unwrap().text.text()).unwrap();
         let statements = stored["Statement"].as_array().unwrap();
         assert_eq!(statements.len(), statement_count);
         assert!(statements.contains(&denial));
@@ -251,7 +252,11 @@ async fn requests_of_a_user_count_toward_the_owner_of_its_label() {
     send(&cluster, "store.cluster", principal(&[], keys("KEY1", &[]))).await;
     let directory = cluster.admin.users.directory().await.unwrap();
     let user: &User = directory.find(DEFAULT_ACCOUNT, "app").unwrap();
-    let identity = cluster.admin.users.service().user_identity(&directory, user);
+    let identity = cluster
+        .admin
+        .users
+        .service()
+        .user_identity(&directory, user);
     let charged = charged_owner(&identity.unwrap()).unwrap();
     assert_eq!(charged.as_str(), "store.web");
 }

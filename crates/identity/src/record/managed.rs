@@ -17,13 +17,13 @@ pub const MANAGER_TAG: &str = "aws:cairn:manager";
 pub const LABEL_TAG: &str = "aws:cairn:label";
 
 /// Returns the manager of a standalone user.
-pub fn of_owner(account: &Account) -> Option<&str> {
+pub fn manager_of_owner(account: &Account) -> Option<&str> {
     let manager = account.display_name.strip_prefix(DISPLAY_PREFIX);
     manager.filter(|_| !account.is_account_root)
 }
 
 /// Returns the manager of an IAM user or a role.
-pub fn of_principal(entity: &Entity) -> Option<&str> {
+pub fn manager_of_principal(entity: &Entity) -> Option<&str> {
     tag_value(entity, MANAGER_TAG)
 }
 
