@@ -113,9 +113,10 @@ controller:
   enabled: false
   # Namespaces that it serves, and in which it may write Secrets. "*" is all. Named ones must exist.
   namespaces: ["*"]
-  # Limits of each namespace: its buckets, its BucketAccess resources, the size of all its objects (or none), and
-  # whether its buckets may be public.
-  limits: {buckets: 20, accesses: 50, quota: 100GiB, public: false}
+  # Limits of each namespace: its buckets, its BucketAccess resources, the size of all its objects (or none), whether
+  # its buckets may be public, and whether they may have names that do not begin with NAMESPACE-. You can add `objects`
+  # and `requestsPerSecond`, each a number or none. Without them, the limits of `cairn admin user quota` apply.
+  limits: {buckets: 20, accesses: 50, quota: 100GiB, public: false, anyName: true}
   # Limits that differ, such as {web: {quota: 1TiB, public: true}}.
   namespaceLimits: {}
   # Buckets of the root user that a namespace may use, such as [{bucket: datasets, namespace: ml, access: read}].
@@ -566,10 +567,12 @@ networkPolicy:
   s3From: []
   # Peers that may visit websites. If the list is empty, s3From applies.
   websiteFrom: []
-  # Peers that may use the console of every pod: by default this namespace, and Prometheus in any namespace.
+  # Peers that may use the console of every pod, and so read the metrics with the names of all buckets: by default this
+  # namespace, and Prometheus in the namespace monitoring. Name the namespace, because any team can choose a label.
   consoleFrom:
     - podSelector: {}
-    - namespaceSelector: {}
+    - namespaceSelector:
+        matchLabels: {kubernetes.io/metadata.name: monitoring}
       podSelector:
         matchLabels: {app.kubernetes.io/name: prometheus}
   # Ports of the Kubernetes API behind its Service: `kubectl get endpointslice kubernetes -n default`.
@@ -579,7 +582,7 @@ networkPolicy:
 
 monitoring:
   # For the Prometheus Operator. `labels` must match the selectors of your Prometheus, such as
-  # {release: kube-prometheus-stack}.
+  # {release: kube-prometheus-stack}, and networkPolicy.consoleFrom must admit its pods.
   serviceMonitor:
     enabled: false
     labels: {}

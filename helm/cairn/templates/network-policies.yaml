@@ -24,10 +24,8 @@ spec:
     {{- if has $role (list "meta" "storage") }}
     - ports:
         - {protocol: TCP, port: {{ ternary 9101 9201 (eq $role "meta") }}}
-        {{- if eq $role "meta" }}
-        {{- /* Other processes compare their root keys with those of the metadata nodes through this port. */}}
+        {{- /* Processes compare their root keys through this port, and pass on commands such as `log-level`. */}}
         - {protocol: TCP, port: 9001}
-        {{- end }}
       from:
         {{- include "cairn.peer" (list $ "meta" "storage" "gateway") | nindent 8 }}
     {{- else }}
@@ -43,6 +41,12 @@ spec:
     - ports: [{protocol: TCP, port: 9000}, {protocol: TCP, port: 9001}]
       from:
         {{- include "cairn.peer" (list $ "setup" "test") | nindent 8 }}
+    {{- if eq $role "gateway" }}
+    {{- /* The process that receives `top`, `requests`, `trace` or `log-level` calls all gateways. */}}
+    - ports: [{protocol: TCP, port: 9001}]
+      from:
+        {{- include "cairn.peer" (list $ "meta" "gateway") | nindent 8 }}
+    {{- end }}
     {{- if ($.Values.controller).enabled }}
     {{- include "cairn.controllerIngress" $ | nindent 4 }}
     {{- end }}
@@ -69,6 +73,11 @@ spec:
     - ports: [{protocol: TCP, port: 9001}, {protocol: TCP, port: 9101}, {protocol: TCP, port: 9201}]
       to:
         {{- include "cairn.peer" (list $ "meta" "storage") | nindent 8 }}
+    {{- end }}
+    {{- if has $role (list "meta" "gateway") }}
+    - ports: [{protocol: TCP, port: 9001}]
+      to:
+        {{- include "cairn.peer" (list $ "gateway") | nindent 8 }}
     {{- end }}
     {{- if or (and (eq $role "storage") (include "cairn.readsZones" $)) (and (eq $role (include "cairn.frontend" $)) (include "cairn.hasPodIdentity" $)) }}
     {{- include "cairn.apiEgress" $ | nindent 4 }}

@@ -63,6 +63,13 @@ def render(
     return Release([item for item in yaml.load_all(result.stdout, yaml.CSafeLoader) if item])
 
 
+def notes(values: Object) -> str:
+    """Returns the text that Helm prints after an installation."""
+    command = [tools.helm(), "install", "cairn", CHART, "--dry-run=client", "--values=-"]
+    output = subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=True).stdout
+    return output.partition("\nNOTES:")[2]
+
+
 @functools.cache
 def matrix() -> dict[str, Release]:
     """Returns the release for each file in values/ and each values-*.yaml of the chart, by the name of the file."""

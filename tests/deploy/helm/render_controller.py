@@ -3,7 +3,7 @@
 import pages
 import yaml
 from cases import Case
-from releases import CHART, Object, Release, matrix, pod_of, render, variables
+from releases import CHART, Object, Release, matrix, notes, pod_of, render, variables
 
 MANUAL = pages.DOCS / "operate/kubernetes-buckets.md"
 EXTERNAL = {"externalConsole": "https://cairn.invalid:9001", "endpoint": "https://cairn.invalid:9000"}
@@ -49,8 +49,10 @@ class Controller(Case):
         self.assertEqual(
             flag(render(documented("Namespaces and limits")), "namespace"),
             [
-                "analytics,buckets=10,accesses=50,quota=50GiB,public=false",
-                "web,buckets=10,accesses=50,quota=1TiB,public=true",
+                "analytics,buckets=10,accesses=50,quota=50GiB,public=false,"
+                + "objects=1000000,requests-per-second=200,any-name=false",
+                "web,buckets=10,accesses=50,quota=1TiB,public=true,"
+                + "objects=1000000,requests-per-second=none,any-name=false",
             ],
         )
         shared = render(enabled(**documented("Buckets that exist already")["controller"]))
@@ -67,7 +69,8 @@ class Controller(Case):
         self.assertCountEqual(reused.objects, render(enabled()).objects)
 
     def test_controller_has_few_rights_and_gateways_have_none(self) -> None:
-        reading = {("*", "buckets", "list"), ("*", "bucketaccesses", "list"), ("*", "namespaces", "get")}
+        reading = {("*", plural, verb) for plural in ("buckets", "bucketaccesses") for verb in ("list", "watch")}
+        reading.add(("*", "namespaces", "get"))
         writing = [("secrets", "create"), ("secrets", "update"), ("events", "create")]
         writing += [("buckets/status", "patch"), ("bucketaccesses/status", "patch"), ("serviceaccounts", "get")]
         for release, namespaces in ((render(enabled()), ["*"]), (matrix()["controller"], ["web", "analytics"])):
@@ -118,6 +121,24 @@ class Controller(Case):
         restricted = {"networkPolicy": {"s3From": [{"podSelector": {}}]}}
         self.assertEqual(namespaces(render(enabled(endpoint="https://s3.invalid") | restricted)), [])
 
+    def test_no_label_opens_the_metrics_and_the_notes_warn_of_values_that_do(self) -> None:
+        for role in ("meta", "storage", "gateway"):
+            rules = render(enabled()).get("NetworkPolicy", f"cairn-{role}")["spec"]["ingress"]
+            peers = [
+                peer for rule in rules if {"protocol": "TCP", "port": 9001} in rule["ports"] for peer in rule["from"]
+            ]
+            selectors = [peer["namespaceSelector"] for peer in peers if "namespaceSelector" in peer]
+            self.assertEqual(selectors, [{"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}])
+
+        self.assertNotIn("can read the metrics", notes(enabled()))
+        by_label = {"namespaceSelector": {}, "podSelector": {"matchLabels": {"app": "prometheus"}}}
+        published = {
+            "console": {"publicUrl": "https://cairn.invalid/console/", "s3Url": "https://s3.invalid"},
+            "ingress": {"console": {"enabled": True, "hosts": ["cairn.invalid"]}},
+        }
+        for values in {"networkPolicy": {"consoleFrom": [by_label]}}, {"networkPolicy": {"enabled": False}}, published:
+            self.assertIn("every team can read the metrics", notes(enabled() | values))
+
     def test_external_store_gets_only_the_controller(self) -> None:
         release = render(documented("A store outside Kubernetes"))
         self.assertEqual([owner["metadata"]["name"] for owner, _ in release.pods()], ["cairn-controller"])
@@ -138,5 +159,6 @@ class Controller(Case):
             (enabled(namespaces=[]), "namespaces"),
             (enabled(namespaces=["web,public=true"]), "namespaces"),
             (enabled(limits={"quota": "lots"}), "quota"),
+            (enabled(limits={"requestsPerSecond": 0}), "requestsPerSecond"),
             (enabled(name="a.b"), "name"),
         )

@@ -3,13 +3,11 @@
 import itertools
 import json
 import re
-import subprocess
 
 import released_chart
-import tools
 import yaml
 from cases import Case, storage
-from releases import CHART, Object, Release, render
+from releases import CHART, Object, Release, notes, render
 
 META = "cairn-meta"
 MAIN = "cairn-storage-main"
@@ -39,9 +37,7 @@ def rights(release: Release) -> set[tuple[str, str, str]]:
 
 
 def usable_space(values: Object) -> str:
-    command = [tools.helm(), "install", "cairn", CHART, "--dry-run=client", "--values=-"]
-    output = subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=True).stdout
-    [space] = re.findall(r"room for about (\S+ \w+)", output.partition("\nNOTES:")[2])
+    [space] = re.findall(r"room for about (\S+ \w+)", notes(values))
     return space
 
 

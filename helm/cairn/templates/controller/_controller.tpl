@@ -4,7 +4,7 @@ chart without the controller lacks them.
 */}}
 {{- define "cairn.controller" -}}
 {{- $defaults := dict "namespaces" (list "*") "definitions" "auto" "https" "auto" "serviceAccounts" true -}}
-{{- $_ := set $defaults "limits" (dict "buckets" 20 "accesses" 50 "quota" "100GiB" "public" false) -}}
+{{- $_ := set $defaults "limits" (dict "buckets" 20 "accesses" 50 "quota" "100GiB" "public" false "anyName" true) -}}
 {{- $_ = set $defaults "resources" (dict "requests" (dict "cpu" "10m" "memory" "32Mi") "limits" (dict "memory" "256Mi")) -}}
 {{- .Values.controller | default dict | deepCopy | mergeOverwrite $defaults | toYaml -}}
 {{- end }}
@@ -53,6 +53,14 @@ chart without the controller lacks them.
 {{- range $namespace := keys ($controller.namespaceLimits | default dict) | concat $controller.namespaces | uniq | sortAlpha }}
 {{- with dig "namespaceLimits" $namespace dict $controller | mergeOverwrite (deepCopy $controller.limits) }}
 - --namespace={{ $namespace }},buckets={{ int .buckets }},accesses={{ int .accesses }},quota={{ .quota }},public={{ .public }}
+  {{- $limits := . }}
+  {{- range $key := list "objects" "requestsPerSecond" }}
+    {{- if hasKey $limits $key }}
+      {{- $value := get $limits $key -}}
+      ,{{ kebabcase $key }}={{ kindIs "string" $value | ternary $value (int64 $value) }}
+    {{- end }}
+  {{- end }}
+  {{- if not .anyName }},any-name=false{{ end }}
 {{- end }}
 {{- end }}
 {{- range $controller.shares }}
@@ -133,6 +141,22 @@ to install over them.
 {{- end -}}
 {{- end }}
 
+{{/* Cause and cure if a pod of any namespace can reach the console's port. */}}
+{{- define "cairn.metricsExposure" -}}
+{{- $policy := .Values.networkPolicy -}}
+{{- $hasAnyNamespace := false -}}
+{{- range $policy.consoleFrom -}}
+  {{- if and (hasKey . "namespaceSelector") (not .namespaceSelector) }}{{ $hasAnyNamespace = true }}{{ end -}}
+{{- end -}}
+{{- if not $policy.enabled -}}
+  set networkPolicy.enabled
+{{- else if $hasAnyNamespace -}}
+  networkPolicy.consoleFrom admits pods of all namespaces, so name that of Prometheus there
+{{- else if and (or .Values.ingress.console.enabled .Values.httpRoute.console.enabled) (not $policy.s3From) -}}
+  the console is published, so list your proxy in networkPolicy.s3From
+{{- end -}}
+{{- end }}
+
 {{/* Part of the notes about the controller. */}}
 {{- define "cairn.controllerNotes" -}}
 {{- $namespaces := (include "cairn.controller" . | fromYaml).namespaces -}}
@@ -142,6 +166,9 @@ To find the buckets from a rebuilt Kubernetes cluster, you need the id of this o
 {{- end }}
 {{- if and (or .Values.controller.externalConsole (include "cairn.s3Secret" .)) (not (include "cairn.controllerConsole" . | hasPrefix "https://")) }}
 WARNING: the controller fetches the keys of applications without HTTPS. See "HTTPS" in docs/operate/kubernetes-buckets.md.
+{{- end }}
+{{- with and (include "cairn.hasStore" .) (include "cairn.metricsExposure" .) }}
+WARNING: every team can read the metrics, which have the names and sizes of all buckets: {{ . }}.
 {{- end }}
 {{- with include "cairn.otherDefinitions" . }}
 The definitions of the two kinds belong to {{ . }}, so this release does not upgrade them.

@@ -20,7 +20,7 @@ rules:
   {{- /* In all namespaces: a deleted namespace takes its RoleBinding along, and its keys must still be revoked. */}}
   - apiGroups: [cairn.internal]
     resources: [buckets, bucketaccesses]
-    verbs: [list]
+    verbs: [list, watch]
   {{- if not $controller.clusterId }}
   {{- /* The UID of this namespace is the id of the Kubernetes cluster. */}}
   - apiGroups: [""]

@@ -9,11 +9,12 @@ import subprocess
 from tempfile import TemporaryFile
 
 from commands import attempt, run, wait_until
-from load import Load
+from load import Load, client
 from network_policies import denied_connections
 from release import NAME, SERVERS, ReleaseTest, assert_stored, buckets, documented, store
 
 EXPIRY = "cairn_rpc_certificate_expiry_time_seconds"
+GATEWAYS = "app.kubernetes.io/component=gateway"
 
 
 class Defaults(ReleaseTest):
@@ -113,7 +114,8 @@ class Defaults(ReleaseTest):
         container = {key: meta["spec"]["containers"][0][key] for key in ("name", "image", "securityContext")}
         container |= {"command": ["sleep", "infinity"], "imagePullPolicy": "Never"}
         spec = {"containers": [container], "securityContext": meta["spec"]["securityContext"]}
-        stranger = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "stranger"}, "spec": spec}
+        metadata = {"name": "stranger", "labels": {"app.kubernetes.io/name": "prometheus"}}
+        stranger = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
         run("kubectl", "create", "--namespace=default", "--filename=-", stdin=json.dumps(stranger))
         self.addCleanup(run, "kubectl", "delete", "pod", "stranger", "--now", "--wait=false")
 
@@ -121,7 +123,9 @@ class Defaults(ReleaseTest):
             return attempt("kubectl", "exec", "stranger", "--", "nc", "-w", "2", host, str(port)).returncode == 0
 
         wait_until(lambda: reaches(f"cairn.{self.release.namespace}", 9000), "the stranger reaches the S3 API")
-        for name, port in (("cairn-meta-0", 9101), ("cairn-meta-0", 9001), ("cairn-storage-main-0", 9201)):
+        gateway, *_ = self.release.pods(GATEWAYS)
+        closed = [("cairn-meta-0", 9101), ("cairn-meta-0", 9001), ("cairn-storage-main-0", 9201), (gateway, 9001)]
+        for name, port in closed:
             self.assertFalse(reaches(pods[name]["status"]["podIP"], port), f"{name}:{port}")
 
         names = {pod["status"]["podIP"]: name for name, pod in pods.items()}
@@ -129,6 +133,30 @@ class Defaults(ReleaseTest):
             (names[source], names.get(to, to), port) for source, to, port in denied_connections() if source in names
         ]
         self.assertEqual(denied, [])
+
+    def test_top_and_trace_cover_all_gateways_under_the_network_policies(self) -> None:
+        root = self.release.secret("cairn-root")
+        gateways = self.release.pods(GATEWAYS)
+        addresses = [f"http://{pod['status']['podIP']}:9000" for pod in gateways.values()]
+        clients = [client(address, root["access-key"], root["secret-key"]) for address in addresses]
+        clients[0].create_bucket(Bucket="traced")
+
+        for entry in next(iter(gateways)), "cairn-meta-0":
+            admin = ["kubectl", "--namespace", self.release.namespace, "exec", entry, "--", "cairn", "admin"]
+            with self.subTest(entry):
+                command = [*admin, "trace", "--bucket=traced", "--for=10s"]
+                with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as trace:
+                    while trace.poll() is None:
+                        for number, s3 in enumerate(clients):
+                            s3.put_object(Bucket="traced", Key=f"through-{number}")
+                        with contextlib.suppress(subprocess.TimeoutExpired):
+                            trace.wait(0.5)
+                    self.assertEqual(set(re.findall(r"through-(\d)", trace.stdout.read())), {"0", "1"})
+
+                top = json.loads(run(*admin, "top", "--once", "--json"))
+                # Gateways that another test has deleted stay in this list for a while.
+                self.assertEqual([name for name in gateways if name in json.dumps(top["missing"])], [])
+                self.assertIn("traced", json.dumps(top))
 
     def test_renewed_certificates_are_loaded_without_a_restart(self) -> None:
         processes, expiry = self.release.processes(), self.release.metric(EXPIRY)
