@@ -235,6 +235,8 @@ CARRIERS = [
          span=CARRIER, like="opens only downloads, which `check_public_folder` tries", hoard=ROOT_ONLY),
     Door("user of a manager", {}, carry=policies.by_manager,
          span=CARRIER, like=ON_OBJECTS, hoard=ROOT_ONLY, differs=ONLY_FOLDERS),
+    Door("access of a namespace", {}, carry=policies.by_controller,
+         span=CARRIER, like=ON_OBJECTS, hoard="has the cases of `namespaces.py`", differs=ONLY_FOLDERS),
     Door("console: Give access", {"console": "give-access remove-grant stop-sharing"}, carry=policies.by_console_grant,
          span=CARRIER, like=ON_OBJECTS, hoard=BRIEF, differs=ONLY_FOLDERS),
     Door("console: Add a person", {"console": "add-person"}, carry=policies.by_new_person,

@@ -5,11 +5,14 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from api_server import ACCESSES, Object
 from client import ANONYMOUS, Keys, iso_time
+from controller import MISTAKE, Controller, nested_folders, running
 from door import Need
 from provider import Provider
 from store import Statement, allow, deny, iam_arn, policy, serving, unique
 from visit import Visit, passes
+from waiting import wait_until
 
 Revocation = Callable[[], object]
 
@@ -109,6 +112,15 @@ def add_grants(visit: Visit) -> None:
     add_user_without_rights(visit)
     for place in places(visit):
         visit.store.admin("grant", visit.name, place.name, "--write")
+
+
+def add_access(visit: Visit) -> tuple[Controller, list[Object]]:
+    """Gives the visit the keys of a `BucketAccess` with the longest possible list of buckets, and returns that list."""
+    buckets = [place.name for place in places(visit)]
+    controller = visit.held.enter_context(running(visit.store, *buckets))
+    entries = [entry for bucket in buckets for entry in nested_folders({"bucketName": bucket}, 16)]
+    visit.keys = controller.add_access("web/app", entries)
+    return controller, entries
 
 
 @way(END_OF_LIMITED_KEY, is_natural=True)
@@ -346,6 +358,35 @@ def a_manager_trusts_another_subject(visit: Visit) -> Revocation:
     assert not passes(lambda: exchange_token(visit, provider, role, "another")), "the role trusts every subject"
     visit.keys = exchange_token(visit, provider, role, "guest")
     return lambda: trust("another")
+
+
+@way(Need.SIGNATURE)
+def a_namespace_deletes_its_access(visit: Visit) -> Revocation:
+    controller, _ = add_access(visit)
+
+    def revoke() -> None:
+        controller.api.delete(ACCESSES, "web/app")
+        wait_until(lambda: "deleted access" in controller.log_file.read_text(), "the controller has deleted the user")
+
+    return revoke
+
+
+@way(Need.SIGNATURE)
+def an_invalid_access_revokes_its_key(visit: Visit) -> Revocation:
+    controller, entries = add_access(visit)
+    spec = {"buckets": entries, "keyGeneration": 2, "revokeKeysBefore": 2} | MISTAKE
+    return lambda: controller.apply(ACCESSES, "web/app", spec, "InvalidSpec")
+
+
+@way(Need.SIGNATURE)
+def an_invalid_access_gives_up_its_buckets(visit: Visit) -> Revocation:
+    controller, _ = add_access(visit)
+
+    def revoke() -> None:
+        message = controller.apply(ACCESSES, "web/app", {"buckets": [{"name": "other"}]} | MISTAKE, "InvalidSpec")
+        assert "the access has ended" in message, message
+
+    return revoke
 
 
 def keep_everything(visit: Visit) -> Revocation:

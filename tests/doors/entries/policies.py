@@ -4,6 +4,7 @@ import json
 import zipfile
 from pathlib import Path
 
+import controller
 from client import Keys
 from store import Store, allow, iam_arn, policy, unique
 from visit import Visit
@@ -97,6 +98,12 @@ def by_grant(visit: Visit) -> Keys:
 
 def by_manager(visit: Visit) -> Keys:
     return visit.store.put_managed_user(unique("user"), visit.name, folder=typed_folder(visit))
+
+
+def by_controller(visit: Visit) -> Keys:
+    entry = {"bucketName": visit.name, "folder": typed_folder(visit), "access": "write"}
+    with controller.running(visit.store, visit.name) as running:
+        return running.add_access("web/app", [entry])
 
 
 def by_console_grant(visit: Visit) -> Keys:

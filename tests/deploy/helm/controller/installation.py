@@ -95,11 +95,10 @@ class Installation:
 
     def wait_for_pass(self) -> None:
         """Waits until a whole pass has run after this call, whether it has succeeded or not."""
-        start = len(self.to_api.calls)
+        start = len(self.to_store.calls)
 
         def has_begun_three() -> bool:
-            calls = self.to_api.calls[start:]
-            return sum(call.lists("bucketaccesses") and "continue=" not in call.path for call in calls) >= 3
+            return sum(call.begins_pass() for call in self.to_store.calls[start:]) >= 3
 
         wait_until(has_begun_three, "a pass has run", process=self.process, details=self.log)
 

@@ -2,9 +2,10 @@
 
 import contextlib
 import http.client
+import itertools
 import ssl
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -17,10 +18,16 @@ class Call:
     body: bytes
 
     def is_write(self) -> bool:
-        return self.method != "GET" and not self.path.endswith("/managed-inventory")
+        return self.method != "GET" and not self.begins_pass()
+
+    def begins_pass(self) -> bool:
+        return self.path.endswith("/managed-inventory")
+
+    def watches(self) -> bool:
+        return "watch=true" in self.path
 
     def lists(self, plural: str) -> bool:
-        return self.method == "GET" and self.path.partition("?")[0].endswith(f"/{plural}")
+        return self.method == "GET" and self.path.partition("?")[0].endswith(f"/{plural}") and not self.watches()
 
 
 @dataclass(frozen=True)
@@ -29,6 +36,8 @@ class Response:
     body: bytes
     # Whether the connection ends after half of the body.
     is_cut: bool = False
+    # Lines of a watch as they arrive, in place of the body.
+    lines: Iterator[bytes] | None = None
 
 
 Forward = Callable[[Call], Response]
@@ -57,10 +66,18 @@ class Proxy(ThreadingHTTPServer):
         self.server_close()
 
     def forward(self, call: Call) -> Response:
-        with contextlib.closing(self.connect()) as connection:
+        with contextlib.ExitStack() as stack:
+            connection = stack.enter_context(contextlib.closing(self.connect()))
             connection.request(call.method, call.path, call.body or None, call.headers)
             response = connection.getresponse()
+            if call.watches():
+                return Response(response.status, b"", lines=lines_of(response, stack.pop_all()))
             return Response(response.status, response.read())
+
+
+def lines_of(response: http.client.HTTPResponse, connection: contextlib.ExitStack) -> Iterator[bytes]:
+    with connection:
+        yield from response
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -70,7 +87,7 @@ class Handler(BaseHTTPRequestHandler):
 
     def handle(self) -> None:
         # The controller may be killed at any time.
-        with contextlib.suppress(OSError):
+        with contextlib.suppress(OSError, http.client.IncompleteRead):
             super().handle()
 
     def relay(self) -> None:
@@ -79,7 +96,13 @@ class Handler(BaseHTTPRequestHandler):
         self.server.calls.append(call)
         response = self.server.behavior(call, self.server.forward)
         self.close_connection = response is None or response.is_cut
-        if response:
+        if response and response.lines:
+            self.send_response(response.status)
+            self.send_header("Transfer-Encoding", "chunked")
+            self.end_headers()
+            for line in itertools.chain(response.lines, [b""]):
+                self.wfile.write(b"%x\r\n%b\r\n" % (len(line), line))
+        elif response:
             self.send_response(response.status)
             self.send_header("Content-Type", "application/json")
             self.send_header("Content-Length", str(len(response.body)))

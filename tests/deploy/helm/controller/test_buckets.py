@@ -1,5 +1,6 @@
 """The kind Bucket: its settings, its name, the limits of its namespace, and its deletion."""
 
+import secrets
 import urllib.error
 
 import pages
@@ -143,6 +144,35 @@ class Buckets(ControllerTest):
         self.controller.wait_for_pass()
         self.assertEqual([self.web.reason(kind, "first") for kind in (BUCKET, ACCESS)], ["Ready", "Ready"])
         self.assertEqual(app.write("large", body=bytes(2 << 20)), "OK")
+
+    def test_objects_and_requests_are_limited_even_while_no_resource_is_valid(self) -> None:
+        self.controller.deploy()
+        app = self.web.provide("photos")
+        self.web.change(BUCKET, "photos", expiry=[{"prefix": "x" * 1000, "days": 1}] * 100)
+        self.web.wait(BUCKET, "photos", "InvalidSpec")
+        self.controller.deploy(limits={"objects": 0})
+        eventually(lambda: app.write(secrets.token_hex()) == "QuotaExceeded", "the limit on objects holds")
+
+        self.controller.deploy(limits={"objects": "none", "requestsPerSecond": 1})
+        statuses = []
+        app.s3.meta.events.register(
+            "response-received", lambda parsed_response, **_: statuses.append(str(parsed_response))
+        )
+        eventually(
+            lambda: app.write(secrets.token_hex()) == "OK" and "SlowDown" in str(statuses), "only the rate holds"
+        )
+
+    def test_default_names_can_be_protected_and_doubtful_prefixes_draw_a_warning(self) -> None:
+        self.controller.deploy(limits={"anyName": False})
+        self.web.create(BUCKET, "theirs", bucketName=f"{self.shop.name}-orders")
+        self.web.wait(BUCKET, "theirs", "BucketNameTaken")
+
+        self.shop.create(BUCKET, "orders", expiry=[{"prefix": "/tmp/*", "days": 1}])
+        self.shop.create(ACCESS, "orders", buckets=[{"name": "orders", "folder": "${USER}"}])
+        for kind, advice in (BUCKET, 'you may mean "tmp/"'), (ACCESS, "variables are not expanded"):
+            self.assertIn(advice, self.shop.wait(kind, "orders")["conditions"][0]["message"])
+            warning = ("Warning", "DoubtfulPrefix")
+            eventually(lambda kind=kind, warning=warning: warning in self.shop.events(kind, "orders"), "an event warns")
 
     def test_controllers_leave_the_resources_and_keys_of_others_alone(self) -> None:
         self.controller.deploy(namespaces=[self.web.name])

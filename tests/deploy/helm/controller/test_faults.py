@@ -51,6 +51,36 @@ class Outages(ControllerTest):
         except urllib.error.HTTPError as error:
             return error.code
 
+    def count_lists(self, plural: str) -> int:
+        return sum(call.lists(plural) and "continue=" not in call.path for call in self.controller.to_api.calls)
+
+    def test_changes_need_no_list_unless_the_watch_fails(self) -> None:
+        controller = self.controller
+        controller.deploy()
+        # The rights of a new release take a moment, during which the controller lists again.
+        app = self.web.provide("photos")
+        eventually(lambda: self.count_watches() >= 4, "both watches were renewed")
+        controller.to_api.calls.clear()
+        self.web.delete(ACCESS, "photos")
+        app.wait_for_revocation()
+        eventually(lambda: self.count_watches() >= 4, "both watches were renewed twice")
+        self.assertEqual((self.count_lists("buckets"), self.count_lists("bucketaccesses")), (0, 0))
+
+        expired = json.dumps({"type": "ERROR", "object": {"kind": "Status", "code": 410}}).encode()
+        for name, fault in ("denied", failure(403)), ("expired", Response(200, expired)), ("lost", None):
+            with self.subTest(name):
+                app = self.web.provide(name)
+                controller.to_api.behavior = lambda call, forward, fault=fault: (
+                    fault if call.watches() else forward(call)
+                )
+                controller.to_api.calls.clear()
+                eventually(lambda: self.count_lists("bucketaccesses") >= 2, "the controller lists instead")
+                self.web.delete(ACCESS, name)
+                app.wait_for_revocation()
+
+    def count_watches(self) -> int:
+        return sum(call.watches() for call in self.controller.to_api.calls)
+
     def test_api_server_that_is_away_or_responds_in_part_revokes_nothing(self) -> None:
         controller = self.controller
         controller.deploy()
@@ -63,7 +93,9 @@ class Outages(ControllerTest):
                 # A new process has no memory of the resources, and no pause after earlier failures.
                 controller.kill()
                 controller.to_api.behavior = only(plural, fault)
+                controller.to_api.calls.clear()
                 controller.start()
+                eventually(lambda plural=plural: self.count_lists(plural) >= 2, "a list has failed")
                 controller.wait_for_pass()
                 self.assertEqual(({app.read() for app in apps}, self.probe("live")), ({"OK"}, 200))
 
@@ -76,6 +108,26 @@ class Outages(ControllerTest):
         controller.write_token(token)
         apps[0].wait_for_revocation()
         self.assertEqual((self.web.application("other").read(), apps[1].read()), ("OK", "OK"))
+
+    def test_access_ends_if_its_rights_cannot_be_reduced(self) -> None:
+        self.controller.deploy()
+        self.web.create(BUCKET, "photos", shareWith=[{"namespace": self.shop.name, "access": "write"}])
+        self.shop.create(ACCESS, "app", buckets=[WRITE_PHOTOS[0] | {"namespace": self.web.name}])
+        guest = self.shop.application("app")
+
+        def fail_reductions(code: int) -> Behavior:
+            return lambda call, forward: failure(code) if b'"principal"' in call.body else forward(call)
+
+        self.controller.to_store.behavior = fail_reductions(503)
+        self.web.change(BUCKET, "photos", shareWith=[{"namespace": self.shop.name}])
+        self.web.wait(BUCKET, "photos", "StoreUnavailable")
+        self.assertEqual(guest.write(), "OK")
+
+        self.controller.to_store.behavior = fail_reductions(409)
+        self.web.wait(BUCKET, "photos")
+        self.assertEqual(guest.write(), "InvalidAccessKeyId")
+        self.assertIn("the access has ended", str(self.shop.wait(ACCESS, "app", "BucketNotShared")))
+        self.assertIn(("Warning", "AccessEnded"), self.shop.events(ACCESS, "app"))
 
     def test_work_waits_for_a_store_that_is_away(self) -> None:
         self.controller.deploy()
@@ -111,6 +163,24 @@ class Floods(ControllerTest):
         self.assertIn(f"serve the namespace {self.web.name}: more than 100", self.controller.log())
         self.web.delete(ACCESS, "flood-00000")
         self.web.wait(ACCESS, "flood-00100", "LimitReached")
+
+    def test_large_resources_cost_only_their_own_namespace(self) -> None:
+        self.controller.deploy()
+        kept = self.web.provide("photos")
+        rule = {"allowedOrigins": ["a"] * 100, "allowedHeaders": ["a"] * 20, "allowedMethods": ["GET"]}
+        names = ("one", "two", "three")
+        for name in names:
+            self.web.create(BUCKET, name, cors=[rule] * 100)
+        self.shop.create(BUCKET, "large", cors=[rule] * 100)
+
+        def limited(team: Team, *names: str) -> list[str]:
+            eventually(lambda: all(team.reason(BUCKET, name) for name in names), "all have a status")
+            return [name for name in names if team.reason(BUCKET, name) == "LimitReached"]
+
+        [shed] = eventually(lambda: limited(self.web, *names), "one resource is beyond the namespace's memory")
+        self.assertEqual((limited(self.shop, "large"), kept.write()), ([], "OK"))
+        self.web.delete(BUCKET, next(name for name in names if name != shed))
+        eventually(lambda: not limited(self.web, shed), "the resource has room")
 
 
 class Kills(ControllerTest):
