@@ -3,7 +3,9 @@
 //! They are stored in the write that creates their bearer, so no interruption leaves one without them.
 
 use cairn_admin_api::ChangeError;
-use cairn_identity::managed::{DISPLAY_PREFIX, LABEL_TAG, MANAGER_TAG, manager_of_owner, manager_of_principal};
+use cairn_identity::managed::{
+    DISPLAY_PREFIX, LABEL_TAG, MANAGER_TAG, manager_of_owner, manager_of_principal,
+};
 use cairn_identity::{Entity, Tag};
 use cairn_types::account::Account;
 
