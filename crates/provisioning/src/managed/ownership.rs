@@ -1,19 +1,15 @@
-//! Display names and tags by which owners, users and roles belong to a manager.
+//! Marks of a manager on its owners, users and roles: see [`cairn_identity::managed`].
 //!
-//! They are stored in the write that creates their bearer, so no interruption leaves one without them. Only the
-//! root user can change the display name of an owner, and the IAM API changes no tag that begins with `aws:`.
+//! They are stored in the write that creates their bearer, so no interruption leaves one without them.
 
 use cairn_admin_api::ChangeError;
+use cairn_identity::managed::{
+    DISPLAY_PREFIX, LABEL_TAG, MANAGER_TAG, manager_of_owner, manager_of_principal,
+};
 use cairn_identity::{Entity, Tag};
 use cairn_types::account::Account;
 
 const NAME_LEN_MAX: usize = 64;
-
-/// Start of an owner's display name, which the manager's name follows.
-const DISPLAY_PREFIX: &str = "managed by ";
-
-const MANAGER_TAG: &str = "aws:cairn:manager";
-const LABEL_TAG: &str = "aws:cairn:label";
 
 /// Valid name of a manager.
 #[derive(Clone, Copy)]
@@ -57,22 +53,4 @@ impl<'a> Manager<'a> {
             }
         }
     }
-}
-
-pub(super) fn manager_of_owner(account: &Account) -> Option<&str> {
-    let manager = account.display_name.strip_prefix(DISPLAY_PREFIX);
-    manager.filter(|_| !account.is_account_root)
-}
-
-pub(super) fn manager_of_principal(entity: &Entity) -> Option<&str> {
-    tag_value(entity, MANAGER_TAG)
-}
-
-pub(super) fn label_of(entity: &Entity) -> &str {
-    tag_value(entity, LABEL_TAG).unwrap_or_default()
-}
-
-fn tag_value<'a>(entity: &'a Entity, key: &str) -> Option<&'a str> {
-    let tag = entity.tags.iter().find(|tag| tag.key == key)?;
-    Some(&tag.value)
 }

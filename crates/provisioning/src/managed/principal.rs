@@ -6,12 +6,13 @@ use cairn_access_admin::AccessAdmin;
 use cairn_access_admin::buckets::ROOT_NAME;
 use cairn_access_admin::grants::{BucketFolder, Level, check_name};
 use cairn_admin_api::ChangeError;
+use cairn_identity::managed::manager_of_principal;
 use cairn_identity::{
     DEFAULT_ACCOUNT, KeyTerms, Kind, Limits, PolicyHolder, Role, StoredGrant, Transaction, User,
 };
 
 use super::model::{Applied, BucketGrant, Login, Outcome, PrincipalSpec, SecretText, TokenTrust};
-use super::ownership::{Manager, manager_of_principal};
+use super::ownership::Manager;
 
 const LABEL_LEN_MAX: usize = 256;
 
