@@ -29,6 +29,7 @@ impl From<DialectName> for Dialect {
 /// The section `[s3]`: listener and behaviour of the S3 API.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct S3Section {
     /// Address on which the S3 API listens.
     pub address: SocketAddr,
@@ -58,6 +59,8 @@ pub struct S3Section {
     pub tls_certificate_file: PathBuf,
     /// PEM file with the private key of `s3.tls_certificate_file`.
     pub tls_key_file: PathBuf,
+    /// Whether other machines may send the keys of SSE-C over plain HTTP. `cairn dev` turns this on.
+    pub allow_sse_c_without_tls: bool,
     /// Maximum number of open client connections, 1 or more. A low limit of open files may reduce it.
     pub max_connections: usize,
     /// Idle timeout for request bodies in milliseconds, 100 or more. A request is aborted if less than 4 KiB
@@ -125,6 +128,7 @@ impl Default for S3Section {
             minio_api: Toggle::Auto,
             tls_certificate_file: PathBuf::new(),
             tls_key_file: PathBuf::new(),
+            allow_sse_c_without_tls: false,
             max_connections: 10_000,
             idle_timeout_ms: 30_000,
             drain_delay_ms: 0,

@@ -28,6 +28,11 @@ impl Config {
         {
             self.active_storage.allow_basic_without_tls = true;
         }
+        if mode.accepts_customer_keys_without_tls_by_default()
+            && !self.is_set("s3.allow_sse_c_without_tls")
+        {
+            self.s3.allow_sse_c_without_tls = true;
+        }
         self.mode = mode;
         Ok(())
     }
@@ -73,12 +78,16 @@ mod tests {
         assert!(load_dev(&[]).active_storage.allow_basic_without_tls);
         let variable = ("CAIRN_ACTIVE_STORAGE_ALLOW_BASIC_WITHOUT_TLS", "false");
         assert!(!load_dev(&[variable]).active_storage.allow_basic_without_tls);
+        assert!(load_dev(&[]).s3.allow_sse_c_without_tls);
+        let variable = ("CAIRN_S3_ALLOW_SSE_C_WITHOUT_TLS", "false");
+        assert!(!load_dev(&[variable]).s3.allow_sse_c_without_tls);
 
         for (file, expected) in [("", true), ("[s3]\nroot_lists_all_buckets = false", false)] {
             let mut config = load(file, &[]).unwrap();
             config.set_mode(Mode::Serve).unwrap();
             assert_eq!(config.s3.root_lists_all_buckets, expected);
             assert!(!config.active_storage.allow_basic_without_tls);
+            assert!(!config.s3.allow_sse_c_without_tls);
         }
     }
 

@@ -23,18 +23,17 @@ pub(crate) use chosen::ChosenEncryption;
 use key_access::{DECRYPT, authorize_key, key_arn};
 
 impl Gateway {
-    /// Rejects an SSE-C key that has crossed a network without TLS, unless the mode or the dialect accepts that.
+    /// Rejects an SSE-C key that has crossed a network without TLS, unless a setting or the dialect accepts that.
     pub(crate) fn check_key_transport(
         &self,
         headers: &HeaderMap,
         origin: RequestOrigin,
     ) -> Result<(), S3Error> {
+        let dialect = self.config.compatibility.dialect();
         let is_accepted = origin.encryption != origin::Encryption::Plain
             || origin.client.is_some_and(|client| client.is_loopback())
-            || self
-                .config
-                .compatibility
-                .accepts_customer_keys_without_tls();
+            || self.config.allows_customer_keys_without_tls
+            || !dialect.requires_tls_for_customer_keys();
         if !is_accepted && has_customer_key(headers) {
             return Err(CustomerKey::insecure_connection());
         }

@@ -197,6 +197,8 @@ pub struct GatewayConfig {
     /// Whether `ListBuckets` includes the buckets that a caller may use.
     /// With `None`, it does so if the mode calls for it, and after an import from MinIO.
     pub lists_usable_buckets: Option<bool>,
+    /// Whether other machines may send the keys of SSE-C over plain HTTP.
+    pub allows_customer_keys_without_tls: bool,
     /// Settings for verifying request signatures.
     pub signatures: Signatures,
     /// Time after which a request is aborted if its body makes no progress, or almost none.

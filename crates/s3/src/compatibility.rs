@@ -109,12 +109,6 @@ impl Compatibility {
         self.mode.tolerates_canned_acls()
     }
 
-    /// Whether SSE-C keys are accepted without TLS from other machines.
-    pub const fn accepts_customer_keys_without_tls(self) -> bool {
-        self.mode.accepts_customer_keys_without_tls()
-            || !self.dialect.requires_tls_for_customer_keys()
-    }
-
     /// Returns the outcome of `CreateBucket` for a bucket that the caller already owns.
     pub fn recreate_owned_bucket(self, region: &str) -> BucketRecreation {
         if self.mode.rejects_recreated_buckets() {

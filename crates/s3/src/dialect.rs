@@ -176,7 +176,7 @@ impl Dialect {
     }
 
     /// Whether SSE-C keys are rejected on a connection without TLS (AWS).
-    pub(crate) const fn requires_tls_for_customer_keys(self) -> bool {
+    pub const fn requires_tls_for_customer_keys(self) -> bool {
         matches!(self, Self::Aws)
     }
 

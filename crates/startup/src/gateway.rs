@@ -245,6 +245,7 @@ fn gateway_config(
         block_public_access: config.s3.block_public_access,
         root_lists_all_buckets: config.s3.root_lists_all_buckets,
         lists_usable_buckets: config.s3.list_usable_buckets.forced(),
+        allows_customer_keys_without_tls: config.s3.allow_sse_c_without_tls,
         signatures: Signatures {
             accepts_version_two: config.s3.signature_v2 != Toggle::Off,
             expires_code: Dialect::from(config.s3.dialect).presigned_expiry_out_of_range(),

@@ -287,9 +287,9 @@ impl Mode {
         matches!(self, Self::DropIn)
     }
 
-    /// Whether SSE-C keys are accepted without TLS from other machines, whatever the dialect.
-    pub const fn accepts_customer_keys_without_tls(self) -> bool {
-        matches!(self, Self::Serve | Self::Dev | Self::DropIn)
+    /// Whether `s3.allow_sse_c_without_tls` is on unless it is set.
+    pub const fn accepts_customer_keys_without_tls_by_default(self) -> bool {
+        matches!(self, Self::Dev | Self::DropIn)
     }
 
     /// Whether `active_storage.allow_basic_without_tls` is on unless it is set.

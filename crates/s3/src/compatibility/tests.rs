@@ -42,7 +42,6 @@ const TABLE: &[(Decision, &str)] = &[
     (Compatibility::rejects_minio_metrics_paths, "drop-in"),
     (Compatibility::lists_usable_buckets_by_default, "drop-in"),
     (Compatibility::tolerates_canned_acls, "drop-in"),
-    (Compatibility::accepts_customer_keys_without_tls, "serve dev drop-in ceph"),
     (Compatibility::trims_bucket_policies, "drop-in"),
     (|value| value.accepts_lax_bucket_policy(|| true), "drop-in ceph"),
     (|value| value.accepts_lax_bucket_policy(|| false), "ceph"),

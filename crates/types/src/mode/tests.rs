@@ -34,6 +34,7 @@ const TABLE: &[Row] = table! {
         can_keep_data_in_memory
         reads_aliases
         allows_purging_buckets
+        accepts_customer_keys_without_tls_by_default
         accepts_basic_without_tls_by_default;
     [DropIn]:
         owns_shared_variables
@@ -66,8 +67,7 @@ const TABLE: &[Row] = table! {
     [Serve, Dev, DropIn]:
         names_store_after_host
         serves_foreign_health_paths
-        routes_test_controls
-        accepts_customer_keys_without_tls;
+        routes_test_controls;
     [Cluster, Serve, Dev, Restore]:
         accepts_reserved_bucket_names;
 };
