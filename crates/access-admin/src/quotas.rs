@@ -35,15 +35,24 @@ impl AccessAdmin {
         owner: &CanonicalId,
         edit: impl Fn(Quota) -> Quota,
     ) -> Result<(Quota, bool), ChangeError> {
-        self.require_format(IDENTITY_VERSION).await?;
+        let format = edit(Quota::default()).min_format();
+        self.require_format(format.max(IDENTITY_VERSION)).await?;
         let (quota, is_changed) = self.quotas().edit(owner, edit).await?;
         if is_changed {
             let Quota {
                 bytes,
                 objects,
                 requests_per_second,
+                bytes_per_second,
             } = quota;
-            tracing::info!(%owner, bytes, objects, requests_per_second, "changed a quota");
+            tracing::info!(
+                %owner,
+                bytes,
+                objects,
+                requests_per_second,
+                bytes_per_second,
+                "changed a quota"
+            );
         }
         Ok((quota, is_changed))
     }

@@ -6,7 +6,7 @@
 )]
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroU64};
 use std::path::Path;
 
 use cairn_policy::CannedPolicy;
@@ -92,6 +92,14 @@ pub fn rate_limit(typed: &str) -> Parsed<Option<NonZeroU32>> {
     };
     let rate = u32::try_from(limit).ok().and_then(NonZeroU32::new);
     Ok(Some(rate.ok_or("a number from 1 to 4294967295")?))
+}
+
+/// Parses a limit on bytes per second, like [`quota_limit`]. The size may end in `/s`.
+pub fn byte_rate_limit(typed: &str) -> Parsed<Option<NonZeroU64>> {
+    let Some(limit) = quota_limit(typed.strip_suffix("/s").unwrap_or(typed), size)? else {
+        return Ok(None);
+    };
+    Ok(Some(NonZeroU64::new(limit).ok_or("a size above 0")?))
 }
 
 /// Parses one limit of a quota with `parse`. Returns `None` for a word that means that there is no limit.

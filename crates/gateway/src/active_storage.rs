@@ -132,7 +132,8 @@ impl Gateway {
         let reduced = recheck().during(pin!(reducing)).await?;
         let mut response = cbor::response(reduced, document.layout, self.engine.cpu()).await;
         crate::bucket_headers::add_bucket_charge(response.headers_mut(), &access);
-        Ok(response.map(|body| body.guarded(recheck)))
+        let pace = || self.response_pace(access.caller(), Some(&access));
+        Ok(response.map(|body| body.paced(pace).guarded(recheck)))
     }
 }
 

@@ -85,7 +85,7 @@ pub enum UnavailableReason {
     SettingsChanged,
     /// The gateway has no memory left for the request.
     Busy,
-    /// An account or a bucket has exceeded its limit on requests per second.
+    /// An account or a bucket has exceeded its limit on requests or bytes per second.
     RateLimit,
     /// The process has not joined its cluster yet.
     Starting,

@@ -25,7 +25,8 @@
 //! - `authorize` decides whether a caller may perform an operation. No other place does.
 //! - `rules` caches the parsed settings of buckets.
 //! - `recheck` authorizes long requests again, so that a revocation ends them.
-//! - `rate_limit` rejects requests beyond the rate of an account or a bucket.
+//! - `rate_limit` rejects requests beyond the rates of an account or a bucket, and slows transfers
+//!   down.
 //! - `cors` applies a bucket's CORS rules to requests from web pages.
 //! - `ops` has the handlers, in one file for each operation or group of similar operations.
 //! - `api_error` maps all errors to S3 error codes.

@@ -334,6 +334,18 @@ impl<'a> OperationContext<'a> {
             .recheck(&authorized.caller, authorized.bucket.as_ref())
     }
 
+    /// Subjects the body of the response to the limits on bytes per second, and to a revocation. The result of a change
+    /// is never held back.
+    pub(crate) fn supervise(&self, body: ResponseBody) -> ResponseBody {
+        let AuthorizedRequest { caller, bucket } = self.authorized;
+        let body = if self.parts.method.is_safe() {
+            body.paced(|| self.gateway.response_pace(caller, bucket.as_deref()))
+        } else {
+            body
+        };
+        body.guarded(|| self.recheck())
+    }
+
     /// Returns a delegation of the caller's permissions, for work that happens after the request.
     ///
     /// # Errors

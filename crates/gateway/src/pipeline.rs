@@ -86,11 +86,20 @@ enum RequestPayload {
 }
 
 impl RequestPayload {
+    fn body_mut(&mut self) -> &mut RequestBody {
+        match self {
+            Self::Body(body) => body,
+            Self::Form(form) => form.body_mut(),
+        }
+    }
+
     /// Runs the request's operation.
     async fn dispatch(
-        self,
+        mut self,
         context: OperationContext<'_>,
     ) -> Result<Response<ResponseBody>, ApiError> {
+        let gateway = context.gateway;
+        gateway.pace_upload(context.authorized, self.body_mut()).await;
         match self {
             Self::Body(body) => ops::dispatch(context, body).await,
             Self::Form(form) => Box::pin(post_object::serve(context, *form)).await,
@@ -258,7 +267,7 @@ impl Gateway {
         let mut response = response.map_err(|error| error.with_resource(&route))?;
         self.observe_write(row.operation).await;
         bucket_headers::add_charge(&mut response, &authorized);
-        Ok(response.map(|body| body.guarded(|| context.recheck())))
+        Ok(response.map(|body| context.supervise(body)))
     }
 
     /// Runs the checks whose results only an authorized caller may see.

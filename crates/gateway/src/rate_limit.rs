@@ -1,19 +1,28 @@
-//! Rejection of requests beyond the rate of an account or a bucket.
+//! Rates of accounts and buckets: rejects requests beyond them, and slows transfers down.
 //!
 //! An account is charged once its signature is verified, and a bucket once it has granted a permission. So
 //! nobody can use up a rate without credentials or rights.
 
+mod byte_limit;
 mod limiter;
+mod pace;
 
-use cairn_policy::Identity;
+use cairn_policy::{CanonicalId, Identity};
 use cairn_runtime::Tasks;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
+use http_body::Body;
 
 use self::limiter::RateError;
 pub(crate) use self::limiter::RateLimiter;
+pub(crate) use self::pace::Pace;
 use crate::Gateway;
 use crate::api_error::{ApiError, UnavailableReason};
+use crate::authorize::{AuthorizedRequest, BucketAccess, RequestCaller};
+use crate::request_body::RequestBody;
+
+/// Length up to which an upload relies on the cached quota of its bucket.
+const SMALL_UPLOAD_LEN: u64 = 1 << 20;
 
 impl Gateway {
     /// Starts the task without which the rates of accounts do not apply.
@@ -31,6 +40,38 @@ impl Gateway {
             None => Ok(()),
         }
     }
+
+    /// Returns the pace of a response's body; `None` if no limit on bytes per second applies.
+    pub(crate) fn response_pace(
+        &self,
+        caller: &RequestCaller,
+        access: Option<&BucketAccess>,
+    ) -> Option<Pace> {
+        let bucket = access.and_then(BucketAccess::charged_quota);
+        self.limits.pace(account_of(caller), bucket)
+    }
+
+    /// Subjects the rest of a request's body to the limits on bytes per second.
+    pub(crate) async fn pace_upload(&self, authorized: &AuthorizedRequest, body: &mut RequestBody) {
+        if body.is_end_stream() {
+            return;
+        }
+        let is_small = (body.size_hint().upper()).is_some_and(|len| len <= SMALL_UPLOAD_LEN);
+        let bucket = match &authorized.bucket {
+            Some(access) if is_small => access.charged_quota(),
+            // Boxed to keep the futures of requests small.
+            Some(access) => Box::pin(access.recent_quota()).await,
+            None => None,
+        };
+        if let Some(pace) = self.limits.pace(account_of(&authorized.caller), bucket) {
+            body.slow_down(pace);
+        }
+    }
+}
+
+/// Returns the account whose credentials have signed a request.
+fn account_of(caller: &RequestCaller) -> Option<&CanonicalId> {
+    Some(&caller.signer.as_ref()?.credential.identity.id)
 }
 
 impl From<RateError> for ApiError {

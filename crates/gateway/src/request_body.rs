@@ -1,4 +1,4 @@
-//! Request bodies as they are received: counted, and aborted if the client stalls.
+//! Request bodies as they are received: counted, slowed down to their limits, and aborted if the client stalls.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,12 +13,15 @@ use http_body::{Body, Frame, SizeHint};
 use tokio::time::Sleep;
 
 use crate::body_drain::DrainedBody;
+use crate::rate_limit::Pace;
 use crate::request_log::note;
 
 /// Minimum number of bytes that a client has to send per idle timeout while the gateway waits for it. With
 /// the default timeout of 30 s, this rate is slower than any modem. Without a minimum, a client that sends a
 /// byte now and then would keep a connection and its memory forever.
 const PROGRESS_LEN: u64 = 4 * 1024;
+
+type BoxedError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Request body that fails if the client stalls. If the idle timeout expires while the gateway is busy with
 /// bytes it has already received, the timeout is restarted instead.
@@ -36,6 +39,8 @@ pub(crate) struct RequestBody<B = DrainedBody> {
     client_wait: Option<Wait>,
     /// Number of bytes received since `timeout` was last reset.
     received_len: u64,
+    /// Boxed, because few bodies have one.
+    pace: Option<Box<Pace>>,
 }
 
 /// Whether the body of a connection's most recent request has unread bytes. The body and the connection share
@@ -88,7 +93,18 @@ impl<B: Body> RequestBody<B> {
             is_waiting: false,
             client_wait: None,
             received_len: 0,
+            pace: None,
         }
+    }
+
+    /// Slows the rest of the body down.
+    pub(crate) fn slow_down(&mut self, pace: Pace) {
+        self.pace = Some(Box::new(pace));
+    }
+
+    /// Returns the number of received bytes that wait for the pace.
+    fn held_len(&self) -> u64 {
+        self.pace.as_deref().map_or(0, Pace::held_len)
     }
 
     fn is_timed_out(&self) -> bool {
@@ -110,60 +126,89 @@ impl<B: Body> RequestBody<B> {
     }
 }
 
-impl<B> Body for RequestBody<B>
+impl<B> RequestBody<B>
 where
     B: Body<Data = Bytes> + Unpin,
-    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
+    B::Error: Into<BoxedError>,
 {
-    type Data = Bytes;
-    type Error = Box<dyn std::error::Error + Send + Sync>;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        let this = &mut *self;
+    /// Returns the next frame that the client sends.
+    fn poll_client(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxedError>>> {
         // Bytes that have arrived are accepted, even after the timeout.
-        if let Poll::Ready(frame) = Pin::new(&mut this.body).poll_frame(cx) {
-            this.client_wait = None;
+        if let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(cx) {
+            self.client_wait = None;
             if let Some(Ok(frame)) = &frame {
-                this.record_progress(frame);
+                self.record_progress(frame);
             }
             // If the timeout expired while the gateway was waiting for the client, keep `is_waiting` set, so
             // that the timeout is not restarted below.
-            this.is_waiting &= this.is_timed_out();
-            if frame.is_none() || this.body.is_end_stream() {
-                this.unread.set(false);
+            self.is_waiting &= self.is_timed_out();
+            if frame.is_none() || self.body.is_end_stream() {
+                self.unread.set(false);
             }
             return Poll::Ready(frame.map(|frame| frame.map_err(Into::into)));
         }
         // The timeout expired while the gateway was busy with received bytes. That is not the client's fault,
         // so the timeout starts again.
-        if !this.is_waiting && this.is_timed_out() {
-            this.received_len = 0;
-            this.timeout = None;
+        if !self.is_waiting && self.is_timed_out() {
+            self.received_len = 0;
+            self.timeout = None;
         }
-        this.is_waiting = true;
-        this.client_wait
+        self.is_waiting = true;
+        self.client_wait
             .get_or_insert_with(|| phases::wait(Phase::Client));
-        let idle_timeout = this.idle_timeout;
-        let timeout = this
+        let idle_timeout = self.idle_timeout;
+        let timeout = self
             .timeout
             .get_or_insert_with(|| Box::pin(tokio::time::sleep(idle_timeout)));
         ready!(timeout.as_mut().poll(cx));
-        this.client_wait = None;
+        self.client_wait = None;
         let stalled = Stalled {
             waited: idle_timeout,
         };
         Poll::Ready(Some(Err(stalled.into())))
     }
+}
+
+impl<B> Body for RequestBody<B>
+where
+    B: Body<Data = Bytes> + Unpin,
+    B::Error: Into<BoxedError>,
+{
+    type Data = Bytes;
+    type Error = BoxedError;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        loop {
+            if let Some(pace) = &mut self.pace
+                && let Some(slice) = ready!(pace.poll_slice(cx))
+            {
+                return Poll::Ready(Some(Ok(Frame::data(slice))));
+            }
+            let next = ready!(self.poll_client(cx));
+            match (next, &mut self.pace) {
+                (Some(Ok(frame)), Some(pace)) if frame.is_data() => {
+                    pace.hold(frame.into_data().unwrap_or_default());
+                }
+                (next, _) => return Poll::Ready(next),
+            }
+        }
+    }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        self.body.is_end_stream() && self.held_len() == 0
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+        let unreceived = self.body.size_hint();
+        let mut hint = SizeHint::new();
+        hint.set_lower(unreceived.lower().saturating_add(self.held_len()));
+        if let Some(upper) = unreceived.upper() {
+            hint.set_upper(upper.saturating_add(self.held_len()));
+        }
+        hint
     }
 }
 

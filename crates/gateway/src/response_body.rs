@@ -9,6 +9,7 @@ use cairn_runtime::phases::Phase;
 use futures::Stream;
 use http_body::{Body, Frame, SizeHint};
 
+use crate::rate_limit::Pace;
 use crate::recheck::Recheck;
 use crate::request_log::Recording;
 use crate::request_metrics::RequestMetrics;
@@ -77,6 +78,25 @@ impl ResponseBody {
         stream: impl Stream<Item = Result<Bytes, StreamError>> + Send + 'static,
     ) -> Self {
         Content::Unsized(Some(Box::pin(stream))).into()
+    }
+
+    /// Slows a body of known length down. Does not call `pace` for an empty body. Call this before `guarded`, so that
+    /// a denial ends the download after the current slice.
+    #[must_use]
+    pub(crate) fn paced(mut self, pace: impl FnOnce() -> Option<Pace>) -> Self {
+        let Some(left @ 1..) = self.content.remaining_len() else {
+            return self;
+        };
+        let Some(pace) = pace() else {
+            return self;
+        };
+        let mut content = self.content;
+        let source = futures::stream::poll_fn(move |cx| content.poll_bytes(cx));
+        self.content = Content::Sized {
+            stream: Box::pin(pace.apply(source)),
+            left,
+        };
+        self
     }
 
     /// Lets a download fail once its request is denied. Streams of unknown length recheck their requests themselves.

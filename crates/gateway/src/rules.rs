@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use cairn_import::{Job, Phase};
 use cairn_lifecycle::Configuration;
@@ -70,6 +71,8 @@ pub(crate) struct BucketRules {
     pub(crate) import: Option<Box<Job>>,
     /// Input of `BucketAccess::compatibility`.
     pub(crate) origin: BucketOrigin,
+    /// Monotonic time before which `BucketAccess::recent_quota` relies on these rules.
+    pub(crate) next_quota_query_ms: AtomicU64,
     policy: Option<Policy>,
 }
 
@@ -140,6 +143,7 @@ impl BucketRules {
             replication: parsed(&settings, DocumentKind::Replication, parse_replication)?
                 .map(|rules| cairn_replication::Rules::new(&rules))
                 .unwrap_or_default(),
+            next_quota_query_ms: AtomicU64::new(0),
             account,
             acl: settings.acl.clone().unwrap_or_else(|| Acl::private(&owner)),
             owner,

@@ -157,7 +157,7 @@ impl Gateway {
                 .boxed()
                 .await;
         }
-        Ok(response.map(|body| body.guarded(|| context.recheck())))
+        Ok(response.map(|body| context.supervise(body)))
     }
 }
 

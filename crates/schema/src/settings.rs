@@ -1,7 +1,7 @@
 //! Conversion of owners, ACLs, tags, object lock and bucket settings.
 
 use std::collections::BTreeMap;
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroU64};
 
 use bytes::Bytes;
 use cairn_types::account::CanonicalId;
@@ -282,6 +282,7 @@ impl From<Quota> for proto::Quota {
             bytes: quota.bytes,
             objects: quota.objects,
             requests_per_second: quota.requests_per_second.map_or(0, NonZeroU32::get),
+            bytes_per_second: quota.bytes_per_second.map_or(0, NonZeroU64::get),
         }
     }
 }
@@ -292,6 +293,7 @@ impl From<proto::Quota> for Quota {
             bytes: message.bytes,
             objects: message.objects,
             requests_per_second: NonZeroU32::new(message.requests_per_second),
+            bytes_per_second: NonZeroU64::new(message.bytes_per_second),
         }
     }
 }

@@ -485,6 +485,7 @@ fn settings_fixtures() -> Vec<(&'static str, DataMutation)> {
             bytes,
             objects,
             requests_per_second: None,
+            bytes_per_second: None,
         })
     };
     let cors = |document| SettingChange::Document {

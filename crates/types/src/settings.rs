@@ -1,7 +1,7 @@
 //! Settings of buckets and object versions.
 
 use std::collections::BTreeMap;
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroU64};
 
 use bytes::Bytes;
 
@@ -10,6 +10,7 @@ use crate::acl::Acl;
 use crate::id::Epoch;
 use crate::lock::{BucketLock, ObjectLock};
 use crate::namespace::feed::{FeedLimits, Subscription};
+use crate::namespace::{BYTE_RATE_VERSION, IDENTITY_VERSION};
 use crate::replication::{ReplicationState, VersionOrigin};
 use crate::tag::Tags;
 use crate::version::Versioning;
@@ -81,6 +82,8 @@ pub struct Quota {
     pub objects: Option<u64>,
     /// Maximum rate of requests through all gateways together; `None` means no limit.
     pub requests_per_second: Option<NonZeroU32>,
+    /// Maximum rate of uploads and downloads through all gateways together; `None` means no limit.
+    pub bytes_per_second: Option<NonZeroU64>,
 }
 
 /// Settings of a bucket at one epoch.
@@ -231,6 +234,18 @@ impl Quota {
     /// Whether there is a limit on bytes or objects.
     pub const fn limits_usage(self) -> bool {
         self.bytes.is_some() || self.objects.is_some()
+    }
+
+    /// Returns the metadata format that the rates need; 1 without rates. Older metadata nodes would drop them
+    /// without an error.
+    pub const fn min_format(self) -> u32 {
+        if self.bytes_per_second.is_some() {
+            BYTE_RATE_VERSION
+        } else if self.requests_per_second.is_some() {
+            IDENTITY_VERSION
+        } else {
+            1
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Limits of a quota, and the change of a bucket's quota. The quotas of owners are in `quotas`.
 
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroU64};
 
 use cairn_admin_api::ChangeError;
 use cairn_types::settings::{Quota, SettingChange};
@@ -19,6 +19,9 @@ pub struct QuotaLimits {
     /// Maximum rate of requests through all gateways together.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests_per_second: Option<NonZeroU32>,
+    /// Maximum rate of uploads and downloads through all gateways together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes_per_second: Option<NonZeroU64>,
 }
 
 /// Request to change the quota of a bucket. A limit that is `None` keeps its current value.
@@ -36,6 +39,9 @@ pub struct QuotaEdit {
     /// New limit on the rate of requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests_per_second: Option<Limit<NonZeroU32>>,
+    /// New limit on the rate of uploads and downloads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes_per_second: Option<Limit<NonZeroU64>>,
 }
 
 /// New value for one limit of a quota.
@@ -56,6 +62,9 @@ pub struct LimitsEdit {
     pub objects: Option<Limit>,
     /// New limit on the rate of requests.
     pub requests_per_second: Option<Limit<NonZeroU32>>,
+    /// New limit on the rate of uploads and downloads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes_per_second: Option<Limit<NonZeroU64>>,
 }
 
 impl LimitsEdit {
@@ -66,6 +75,8 @@ impl LimitsEdit {
             objects: self.objects.map_or(quota.objects, |limit| limit.max),
             requests_per_second: (self.requests_per_second)
                 .map_or(quota.requests_per_second, |limit| limit.max),
+            bytes_per_second: (self.bytes_per_second)
+                .map_or(quota.bytes_per_second, |limit| limit.max),
         }
     }
 }
@@ -88,9 +99,11 @@ impl BucketAdmin {
                     bytes: edit.bytes,
                     objects: edit.objects,
                     requests_per_second: edit.requests_per_second,
+            bytes_per_second: edit.bytes_per_second,
                 };
                 let quota = limits.apply(before);
                 if quota != before {
+                    self.client().require_format(quota.min_format()).await?;
                     if !self.store(&current, &[SettingChange::Quota(quota)]).await? {
                         continue;
                     }
@@ -98,12 +111,14 @@ impl BucketAdmin {
                         bytes,
                         objects,
                         requests_per_second,
+                        bytes_per_second,
                     } = quota;
                     tracing::info!(
                         bucket = edit.bucket,
                         bytes,
                         objects,
                         requests_per_second,
+                        bytes_per_second,
                         "changed a quota"
                     );
                 }
@@ -121,6 +136,7 @@ impl From<Quota> for QuotaLimits {
             bytes: quota.bytes,
             objects: quota.objects,
             requests_per_second: quota.requests_per_second,
+            bytes_per_second: quota.bytes_per_second,
         }
     }
 }
@@ -131,6 +147,7 @@ impl From<QuotaLimits> for Quota {
             bytes: limits.bytes,
             objects: limits.objects,
             requests_per_second: limits.requests_per_second,
+            bytes_per_second: limits.bytes_per_second,
         }
     }
 }

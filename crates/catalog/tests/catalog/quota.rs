@@ -27,6 +27,7 @@ fn set_quota(group: &mut Group, bytes: Option<u64>, objects: Option<u64>) {
             bytes,
             objects,
             requests_per_second: None,
+            bytes_per_second: None,
         }),
     );
 }

@@ -1,13 +1,13 @@
 //! `cairn admin account quota` and `cairn admin user quota`, and the options that they share with buckets.
 
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroU64};
 
 use anyhow::Result;
 use cairn_access_admin::buckets::{Limit, LimitsEdit, QuotaLimits};
 use cairn_access_admin::users::Subject;
 use cairn_admin::quotas::{EDIT_PATH, OwnerQuota, OwnerQuotaEdit};
 use cairn_admin_api::units::{Size, counted};
-use cairn_config::values::{self, Parsed, quota_limit, rate_limit};
+use cairn_config::values::{self, Parsed, byte_rate_limit, quota_limit, rate_limit};
 use cairn_runtime::text;
 use clap::Args;
 
@@ -25,17 +25,23 @@ pub(crate) struct QuotaArguments {
     /// Limit on the requests per second, through all gateways together.
     #[arg(long, value_name = "COUNT|none", value_parser = parse_rate)]
     requests_per_second: Option<Limit<NonZeroU32>>,
+    /// Limit on the bytes of uploads and downloads per second, through all gateways together, such as 50MiB.
+    #[arg(long, value_name = "SIZE|none", value_parser = parse_byte_rate)]
+    bytes_per_second: Option<Limit<NonZeroU64>>,
     /// Remove all limits.
-    #[arg(long, conflicts_with_all = ["bytes", "objects", "requests_per_second"])]
+    #[arg(long, conflicts_with_all = ["bytes", "objects", "requests_per_second", "bytes_per_second"])]
     pub(super) clear: bool,
 }
 
 impl QuotaArguments {
+    /// Returns the typed changes. Servers of older releases reject the limit on bytes per second, so `--clear` leaves
+    /// it to a second request, for a quota that has one.
     pub(super) fn edit(&self) -> LimitsEdit {
         LimitsEdit {
             bytes: self.or_removal(self.bytes),
             objects: self.or_removal(self.objects),
             requests_per_second: self.or_removal(self.requests_per_second),
+            bytes_per_second: self.bytes_per_second,
         }
     }
 
@@ -46,12 +52,16 @@ impl QuotaArguments {
 
 /// Changes the quota of an account or a user, and prints it with the usage.
 pub(super) fn run(cli: &Cli, subject: Subject, name: &str, limits: &QuotaArguments) -> Result<()> {
-    let edit = OwnerQuotaEdit {
+    let mut edit = OwnerQuotaEdit {
         subject,
         name: name.to_owned(),
         limits: limits.edit(),
     };
-    let quota: OwnerQuota = request(cli.api.post(EDIT_PATH, &edit))?;
+    let mut quota: OwnerQuota = request(cli.api.post(EDIT_PATH, &edit))?;
+    if limits.clear && quota.quota.bytes_per_second.is_some() {
+        edit.limits.bytes_per_second = Some(Limit { max: None });
+        quota = request(cli.api.post(EDIT_PATH, &edit))?;
+    }
     cli.print(&quota, || quota_table(&quota, name))
 }
 
@@ -67,6 +77,10 @@ fn parse_rate(typed: &str) -> Result<Limit<NonZeroU32>, String> {
     limit(rate_limit(text::unquote(typed)))
 }
 
+fn parse_byte_rate(typed: &str) -> Result<Limit<NonZeroU64>, String> {
+    limit(byte_rate_limit(text::unquote(typed)))
+}
+
 fn limit<T>(parsed: Parsed<Option<T>>) -> Result<Limit<T>, String> {
     match parsed {
         Ok(max) => Ok(Limit { max }),
@@ -80,6 +94,7 @@ pub(super) fn limits_text(quota: QuotaLimits) -> String {
         quota.bytes.map(|bytes| Size(bytes).to_string()),
         quota.objects.map(|objects| counted(objects, "object")),
         rate.map(|rate| format!("{}/s", counted(rate, "request"))),
+        (quota.bytes_per_second).map(|rate| format!("{}/s", Size(rate.get()))),
     ];
     limits.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }

@@ -168,6 +168,7 @@ impl Owner {
             bytes: limit(200),
             objects: limit(12),
             requests_per_second: None,
+            bytes_per_second: None,
         };
         let old = cluster.groups().limit;
         let new = Usage::limit_of(quota);

@@ -1,6 +1,6 @@
 //! The quota of a bucket as a document.
 
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroU64};
 
 use cairn_access_admin::buckets::{Bucket, Limit, QuotaEdit};
 use cairn_admin::listener::api::EDIT_QUOTA;
@@ -21,6 +21,7 @@ struct TypedLimits {
     bytes: Option<u64>,
     objects: Option<u64>,
     requests_per_second: Option<NonZeroU32>,
+    bytes_per_second: Option<NonZeroU64>,
 }
 
 /// Returns the limits that are set; `null` if there are none.
@@ -29,6 +30,7 @@ pub(super) fn document(quota: Quota) -> Value {
         "bytes": quota.bytes,
         "objects": quota.objects,
         "requests_per_second": quota.requests_per_second,
+        "bytes_per_second": quota.bytes_per_second,
     });
     super::json::prune(&mut document);
     document
@@ -55,6 +57,7 @@ pub(super) async fn save(
         bytes: changed(before.bytes, after.bytes),
         objects: changed(before.objects, after.objects),
         requests_per_second: changed(before.requests_per_second, after.requests_per_second),
+        bytes_per_second: changed(before.bytes_per_second, after.bytes_per_second),
     };
     if !context.is_operator() {
         return save_as_on_minio(context, &edit, after.bytes).await;
@@ -63,11 +66,8 @@ pub(super) async fn save(
     let command = Command::admin("bucket quota").arg(&stored.bucket);
     let command = with_limit(command, "--bytes", edit.bytes);
     let command = with_limit(command, "--objects", edit.objects);
-    Ok(with_limit(
-        command,
-        "--requests-per-second",
-        edit.requests_per_second,
-    ))
+    let command = with_limit(command, "--requests-per-second", edit.requests_per_second);
+    Ok(with_limit(command, "--bytes-per-second", edit.bytes_per_second))
 }
 
 /// Sets the one limit that MinIO's admin API has.
@@ -76,8 +76,9 @@ async fn save_as_on_minio(
     edit: &QuotaEdit,
     bytes: Option<u64>,
 ) -> Result<Command, PageError> {
+    let changes_rate = edit.requests_per_second.is_some() || edit.bytes_per_second.is_some();
     // For the API, the size 0 is no limit.
-    if edit.objects.is_some() || edit.requests_per_second.is_some() || bytes == Some(0) {
+    if edit.objects.is_some() || changes_rate || bytes == Some(0) {
         return Err(PageError::denied().with_message(text::quota::only_size()));
     }
     let request = minio::request(Method::PUT, SET_MINIO_QUOTA)
@@ -102,6 +103,7 @@ fn parse(document: &Value) -> Result<Quota, PageError> {
         bytes: limits.bytes,
         objects: limits.objects,
         requests_per_second: limits.requests_per_second,
+        bytes_per_second: limits.bytes_per_second,
     })
 }
 

@@ -57,6 +57,7 @@ impl Plan<'_> {
                 bytes: spec.quota.bytes,
                 objects: spec.quota.objects,
                 requests_per_second: None,
+                bytes_per_second: None,
             }),
             ..BucketSpec::default()
         })

@@ -268,6 +268,7 @@ async fn shards_of_a_write_above_the_quota_are_removed() {
         bytes: Some(500_000),
         objects: None,
         requests_per_second: None,
+        bytes_per_second: None,
     });
     let buckets = cluster.engine.buckets();
     buckets

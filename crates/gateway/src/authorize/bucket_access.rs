@@ -7,6 +7,7 @@ mod import;
 mod key_use;
 mod new_key;
 mod prefix;
+mod rates;
 mod rename;
 mod replication;
 mod stored;
@@ -318,19 +319,6 @@ impl BucketAccess {
             let by_acl = || matches!(self.decide(check).0, Decision::Allow(AllowReason::Acl(_)));
             (action.starts_with("s3:Put") && action.ends_with("Acl")) || (has_acls && by_acl())
         })
-    }
-
-    /// Counts the request toward the bucket's rate, unless that has happened.
-    async fn charge_once(&self) -> Result<(), ApiError> {
-        if !self.is_charged.load(Ordering::Relaxed) {
-            let (bucket, quota) = {
-                let state = self.state.lock();
-                (state.entry.bucket, state.rules.settings.quota)
-            };
-            self.authorizer.limits.charge_bucket(bucket, quota).await?;
-            self.is_charged.store(true, Ordering::Relaxed);
-        }
-        Ok(())
     }
 
     /// Authorizes an operation from the request's head. Also checks the extra permissions that headers

@@ -27,6 +27,13 @@ pub(crate) struct Form {
     file: FormFile<RequestBody>,
 }
 
+impl Form {
+    /// Returns the request's body, which has the rest of the file.
+    pub(crate) const fn body_mut(&mut self) -> &mut RequestBody {
+        self.file.body_mut()
+    }
+}
+
 /// Reads the fields of a form and authenticates the caller. Then rewrites the request's head as a
 /// `PutObject`, taking the key and the headers from the form's fields. HTTP headers that could stand in for a
 /// form field are removed, because the form's signature does not cover them.

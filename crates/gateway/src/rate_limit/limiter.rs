@@ -1,13 +1,14 @@
-//! Limits on the requests per second of accounts and buckets, for all gateways together.
+//! Limits on the requests and bytes per second of accounts and buckets, for all gateways together.
 //!
 //! The leader of the root group has a token bucket for each limit, and every admitted request uses one of its
 //! tokens. A gateway fetches tokens for the requests that are waiting, and a few more. Tokens never expire, so
-//! none is wasted, and the clocks of gateways do not matter.
+//! none is wasted, and the clocks of gateways do not matter. For the tokens of bytes, see `byte_limit`.
 //!
-//! Limits on bytes and objects are enforced by the metadata instead: see [`cairn_types::namespace::quota`].
+//! Limits on stored bytes and objects are enforced by the metadata instead: see [`cairn_types::namespace::quota`].
 
 use std::collections::BTreeMap;
-use std::num::NonZeroU32;
+use std::convert::Infallible;
+use std::num::{NonZeroU32, NonZeroU64};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,18 +25,21 @@ use cairn_types::settings::Quota;
 use quick_cache::sync::Cache;
 use tokio::sync::Mutex;
 
+use super::byte_limit::ByteLimit;
+use super::pace::Pace;
+
 /// Interval at which a gateway looks for changed quotas of accounts.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Time for which a request waits for the leader of the root group.
-const TOKEN_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const TOKEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Minimum time between a call that got too few tokens and the next call. It protects the leader from a flood.
 const EMPTY_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A gateway keeps at most the rate divided by this number as spare tokens. At a lower rate it keeps none, and each
 /// request costs a round trip to the leader.
-const SPARE_DIVISOR: u32 = 50;
+pub(super) const SPARE_DIVISOR: u32 = 50;
 
 /// Maximum number of limits for which a gateway keeps spare tokens.
 const LIMITS_MAX: usize = 10_000;
@@ -49,8 +53,8 @@ pub(crate) struct RateLimiter {
 /// Reason why a request is not admitted.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RateError {
-    /// No token is left.
-    #[error("the limit on requests per second is exceeded")]
+    /// No token for a request is left, or too many transfers wait for those of bytes.
+    #[error("the limit on requests or bytes per second is exceeded")]
     Exceeded,
     /// The leader of the root group does not reply.
     #[error("fetch tokens for a limit on requests per second")]
@@ -63,6 +67,7 @@ struct SharedLimiter {
     accounts: ArcSwap<OwnerQuotas>,
     /// Tokens by subject and rate. The lock is held during a call for more, so that requests share the call.
     tokens: Cache<(Subject, NonZeroU32), Arc<Mutex<Tokens>>>,
+    byte_limits: Cache<(Subject, NonZeroU64), Arc<ByteLimit>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -90,6 +95,7 @@ impl RateLimiter {
             metrics,
             accounts: ArcSwap::from_pointee(accounts),
             tokens: Cache::new(LIMITS_MAX),
+            byte_limits: Cache::new(LIMITS_MAX),
         });
         Self { shared }
     }
@@ -125,7 +131,11 @@ impl RateLimiter {
     /// # Errors
     /// The request must be rejected.
     pub(crate) async fn charge_account(&self, owner: &CanonicalId) -> Result<(), RateError> {
-        match self.quota_of(owner).requests_per_second {
+        let quota = self.quota_of(owner);
+        if let Some(rate) = quota.bytes_per_second {
+            self.shared.check_backlog(Subject::Account(owner.clone()), rate)?;
+        }
+        match quota.requests_per_second {
             Some(rate) => Box::pin(self.shared.charge(Subject::Account(owner.clone()), rate)).await,
             None => Ok(()),
         }
@@ -140,10 +150,31 @@ impl RateLimiter {
         bucket: BucketId,
         quota: Quota,
     ) -> Result<(), RateError> {
+        if let Some(rate) = quota.bytes_per_second {
+            self.shared.check_backlog(Subject::Bucket(bucket), rate)?;
+        }
         match quota.requests_per_second {
             Some(rate) => Box::pin(self.shared.charge(Subject::Bucket(bucket), rate)).await,
             None => Ok(()),
         }
+    }
+
+    /// Returns the pace of a body that counts toward an account and a bucket; `None` if neither limits its bytes.
+    pub(super) fn pace(
+        &self,
+        account: Option<&CanonicalId>,
+        bucket: Option<(BucketId, Quota)>,
+    ) -> Option<Pace> {
+        let of_account = account.and_then(|owner| {
+            let rate = self.quota_of(owner).bytes_per_second?;
+            Some(self.shared.byte_limit(Subject::Account(owner.clone()), rate))
+        });
+        let of_bucket = bucket.and_then(|(bucket, quota)| {
+            let rate = quota.bytes_per_second?;
+            Some(self.shared.byte_limit(Subject::Bucket(bucket), rate))
+        });
+        let is_limited = of_account.is_some() || of_bucket.is_some();
+        is_limited.then(|| Pace::new(of_account.into_iter().chain(of_bucket)))
     }
 }
 
@@ -186,14 +217,36 @@ impl SharedLimiter {
         }
         // Tokens of requests that were cancelled while they waited are dropped here.
         let Some(left) = tokens.count.min(wanted).checked_sub(1) else {
-            let labels = [("limit", key.0.kind())];
-            self.metrics
-                .counter("cairn_http_throttled_requests_total", &labels)
-                .inc();
-            return Err(RateError::Exceeded);
+            return Err(self.throttled(key.0.kind()));
         };
         tokens.count = left;
         Ok(())
+    }
+
+    fn check_backlog(&self, subject: Subject, rate: NonZeroU64) -> Result<(), RateError> {
+        let kind = subject.kind();
+        if self.byte_limit(subject, rate).is_overloaded() {
+            return Err(self.throttled(kind));
+        }
+        Ok(())
+    }
+
+    fn byte_limit(&self, subject: Subject, rate: NonZeroU64) -> Arc<ByteLimit> {
+        let key = (subject, rate);
+        let create = || {
+            let name = format!("bytes/{}", key.0.name());
+            Ok::<_, Infallible>(Arc::new(ByteLimit::new(self.meta.clone(), name, rate)))
+        };
+        let Ok(limit) = self.byte_limits.get_or_insert_with(&key, create);
+        limit
+    }
+
+    /// Counts a request that a limit of this `Subject::kind` rejects.
+    fn throttled(&self, kind: &str) -> RateError {
+        self.metrics
+            .counter("cairn_http_throttled_requests_total", &[("limit", kind)])
+            .inc();
+        RateError::Exceeded
     }
 }
 

@@ -9,7 +9,7 @@ use cairn_admin_api::ChangeError;
 use cairn_cluster_client::MutateError;
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_types::name::BucketName;
-use cairn_types::namespace::{IDENTITY_VERSION, LIFECYCLE_VERSION, Refusal};
+use cairn_types::namespace::{LIFECYCLE_VERSION, Refusal};
 use cairn_types::settings::{BucketSettings, DocumentKind, SettingChange};
 use serde::{Deserialize, Serialize};
 
@@ -126,17 +126,14 @@ fn resolve<'a>(
     Ok((desired, owner))
 }
 
-/// Checks that the active metadata format can store the bucket's policy, rate and expiry rules.
+/// Checks that the active metadata format can store the bucket's policy, rates and expiry rules.
 async fn check_format(buckets: &BucketAdmin, desired: &DesiredBucket) -> Result<(), ChangeError> {
     let client = buckets.client();
     if let Some(DesiredPolicy::Some { parsed, .. }) = &desired.policy {
         client.require_format(parsed.min_format()).await?;
     }
-    if desired
-        .quota
-        .is_some_and(|quota| quota.requests_per_second.is_some())
-    {
-        client.require_format(IDENTITY_VERSION).await?;
+    if let Some(quota) = desired.quota {
+        client.require_format(quota.min_format()).await?;
     }
     let has_expiry = desired
         .documents

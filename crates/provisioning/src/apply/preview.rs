@@ -200,6 +200,9 @@ fn describe_quota(quota: Quota) -> String {
         quota
             .requests_per_second
             .map(|rate| format!("{rate} requests per second")),
+        quota
+            .bytes_per_second
+            .map(|rate| format!("{} per second", Size(rate.get()))),
     ];
     let limits: Vec<String> = limits.into_iter().flatten().collect();
     if limits.is_empty() {

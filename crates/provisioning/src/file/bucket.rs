@@ -2,7 +2,7 @@
 
 use cairn_access_admin::buckets::QuotaLimits;
 use cairn_config::toml_file::Mistake;
-use cairn_config::values::{self, Parsed, is_none, quota_limit, rate_limit};
+use cairn_config::values::{self, Parsed, byte_rate_limit, is_none, quota_limit, rate_limit};
 use cairn_policy::CannedPolicy;
 use cairn_policy::policy::{Attachment, mistakes_in};
 use cairn_runtime::text;
@@ -72,7 +72,7 @@ const EXPIRY_RULE: Schema = Schema {
 
 const QUOTA: Schema = Schema {
     subject: "a quota",
-    keys: &["bytes", "objects", "requests_per_second"],
+    keys: &["bytes", "objects", "requests_per_second", "bytes_per_second"],
     aliases: &[("size", "bytes")],
 };
 
@@ -320,6 +320,9 @@ pub(super) fn quota(field: Field<'_>) -> Result<QuotaLimits, Mistake> {
         objects: fields.optional("objects", objects)?.flatten(),
         requests_per_second: fields
             .optional("requests_per_second", |field| field.parse(rate_limit))?
+            .flatten(),
+        bytes_per_second: fields
+            .optional("bytes_per_second", |field| field.parse(byte_rate_limit))?
             .flatten(),
     })
 }

@@ -99,7 +99,8 @@ fn both_formats_give_the_same_entries() {
         Some(QuotaLimits {
             bytes,
             objects,
-            requests_per_second: None
+            requests_per_second: None,
+            bytes_per_second: None,
         })
     );
     let only_name = BucketSpec {

@@ -371,7 +371,7 @@ pub const TABLE: &[MetricRow] = &[
     ),
     counter(
         "cairn_http_throttled_requests_total",
-        "Requests rejected by a limit on requests per second, by limit: account or bucket",
+        "Requests rejected by a limit on requests or bytes per second, by limit: account or bucket",
     ),
     seconds(
         "cairn_http_request_seconds",

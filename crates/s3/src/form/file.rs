@@ -83,6 +83,11 @@ impl<B> FormFile<B> {
         Self { range, ..self }
     }
 
+    /// Returns the HTTP body of the form. Reading from it corrupts the file.
+    pub const fn body_mut(&mut self) -> &mut B {
+        &mut self.body
+    }
+
     /// Processes one event of the decoder and returns the data that it contains.
     fn handle_event(&mut self, event: FormEvent) -> Result<Option<Bytes>, FormError> {
         match event {

@@ -17,6 +17,7 @@ pub(super) fn fixtures() -> [(&'static str, Mutation); 4] {
         bytes: Some(900),
         objects: Some(8),
         requests_per_second: NonZeroU32::new(70),
+        bytes_per_second: None,
     };
     let allowance = Usage {
         bytes: 600,

@@ -1,6 +1,6 @@
 //! Strategies for ACLs, tags, object lock and other settings of buckets and objects.
 
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroU64};
 
 use bytes::Bytes;
 use cairn_types::acl::{Acl, Grant, Grantee, Group, Permission};
@@ -159,10 +159,11 @@ pub fn bucket_settings() -> impl Strategy<Value = BucketSettings> {
 
 pub(super) fn quota() -> impl Strategy<Value = Quota> {
     let limit = || option::of(prop_oneof![Just(0), any::<u64>()]);
-    (limit(), limit(), 0..3_u32).prop_map(|(bytes, objects, rate)| Quota {
+    (limit(), limit(), 0..3_u32, 0..3_u64).prop_map(|(bytes, objects, rate, byte_rate)| Quota {
         bytes,
         objects,
         requests_per_second: NonZeroU32::new(rate),
+        bytes_per_second: NonZeroU64::new(byte_rate << 32),
     })
 }
 

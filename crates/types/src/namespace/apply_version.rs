@@ -67,6 +67,7 @@ use crate::version::NamedVersion;
 /// - version ids that a response has announced before the commit
 /// - completions that take over a held source although some of their parts are no slices
 /// - settings that the store keeps
+/// - limits on bytes per second
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
@@ -177,6 +178,9 @@ pub const SETTINGS_VERSION: u32 = 11;
 /// Apply version from which shared parts count like slices toward the whole of a held source.
 pub const MIXED_COPY_VERSION: u32 = 11;
 
+/// Apply version that introduced limits on bytes per second.
+pub const BYTE_RATE_VERSION: u32 = 11;
+
 /// Apply version from which a version can keep its id or its ETag from a backup.
 const RESTORED_VERSION: u32 = 10;
 
@@ -257,6 +261,7 @@ impl Mutation {
 fn version_above_9(mutation: &Mutation) -> Option<u32> {
     match mutation {
         _ if has_announced_id(mutation) => Some(ANNOUNCED_ID_VERSION),
+        _ if has_byte_rate(mutation) => Some(BYTE_RATE_VERSION),
         Mutation::Data(DataMutation::Import(_, ImportMutation::Prove { .. })) => {
             Some(IMPORT_PROOF_VERSION)
         }
@@ -284,6 +289,17 @@ fn has_announced_id(mutation: &Mutation) -> bool {
         DataMutation::PutObject { object, .. } => object.announced_id.is_some(),
         DataMutation::CompleteUpload { announced_id, .. } => announced_id.is_some(),
         DataMutation::Sharing(SharingMutation::Copy(_, copy)) => copy.announced_id.is_some(),
+        _ => false,
+    }
+}
+
+fn has_byte_rate(mutation: &Mutation) -> bool {
+    match mutation {
+        Mutation::Root(RootMutation::PutLedger(ledger)) => ledger.quota.bytes_per_second.is_some(),
+        Mutation::Data(DataMutation::ChangeSettings {
+            change: SettingChange::Quota(quota),
+            ..
+        }) => quota.bytes_per_second.is_some(),
         _ => false,
     }
 }

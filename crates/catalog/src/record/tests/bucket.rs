@@ -40,6 +40,7 @@ fn bucket_rows(golden: &mut Golden) {
             bytes: Some(1 << 40),
             objects: Some(0),
             requests_per_second: None,
+            bytes_per_second: None,
         },
         ..bucket.clone()
     };

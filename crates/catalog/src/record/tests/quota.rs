@@ -22,6 +22,7 @@ pub(super) fn rows(golden: &mut Golden) {
             bytes: Some(900),
             objects: Some(8),
             requests_per_second: NonZeroU32::new(70),
+            bytes_per_second: None,
         },
         needs_count: true,
         reserved: [(GroupId::new(4), usage(600, 5))].into(),

@@ -180,6 +180,7 @@ pub(crate) fn quota() -> impl Strategy<Value = SettingChange> {
             bytes,
             objects,
             requests_per_second: None,
+            bytes_per_second: None,
         })
     })
 }

@@ -8,7 +8,7 @@ use crate::settings::store::Store;
 use crate::{Document, documents, format, pointer, text};
 
 documents! {
-    struct Limits { bytes: Option<u64>, objects: Option<u64>, requests_per_second: Option<u64> }
+    struct Limits { bytes: Option<u64>, objects: Option<u64>, requests_per_second: Option<u64>, bytes_per_second: Option<u64> }
 }
 
 pub(super) const SECTION: Section = Section {
@@ -30,6 +30,7 @@ const FIELDS: &[&[Field]] = &[
         Field::new(pointer!(Limits: objects), text::quota::objects(), Input::Number),
         Field::new(pointer!(Limits: requests_per_second), text::quota::rate(), Input::Number),
     ],
+    &[Field::new(pointer!(Limits: bytes_per_second), text::quota::byte_rate(), Input::Size).hint(text::quota::byte_rate_hint())],
 ];
 
 fn describe(document: &Value) -> Sentence {
@@ -38,6 +39,7 @@ fn describe(document: &Value) -> Sentence {
         quota.bytes.map(format::size),
         quota.objects.map(text::quota::object_count),
         quota.requests_per_second.map(text::quota::request_count),
+        quota.bytes_per_second.map(|rate| text::quota::per_second(format::size(rate))),
     ];
     Sentence::new(text::quota::at_most(all_of(limits.into_iter().flatten())))
 }
