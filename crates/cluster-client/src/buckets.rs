@@ -146,11 +146,15 @@ impl Buckets {
     /// # Errors
     /// `NoSuchBucket`, or no node replies.
     pub async fn lookup(&self, name: &BucketName) -> Result<Arc<BucketEntry>, QueryError> {
-        let cached = self.cache.read().get(name).cloned();
-        match cached {
+        match self.cached(name) {
             Some(entry) => Ok(entry),
             None => self.fetch(name).await.map(|fetched| fetched.value),
         }
+    }
+
+    /// Like `lookup`, without a query; `None` if the bucket is not in the cache.
+    pub fn cached(&self, name: &BucketName) -> Option<Arc<BucketEntry>> {
+        self.cache.read().get(name).cloned()
     }
 
     /// Fetches the bucket's current directory entry with a linearizable query, and caches it.

@@ -338,6 +338,7 @@ fn was_accepted(short: &str, setting: &Setting) -> bool {
                 | "cluster.provision_file"
                 | "s3.trusted_proxies"
                 | "s3.proxy_protocol"
+                | "s3.usage_metrics"
                 | "s3.allow_sse_c_without_tls"
         ),
     };

@@ -73,6 +73,8 @@ pub struct S3Section {
     pub trusted_proxies: Vec<String>,
     /// Whether connections from `s3.trusted_proxies` begin with a PROXY header.
     pub proxy_protocol: bool,
+    /// Whether the metrics count requests, errors and bytes for each bucket and each owner.
+    pub usage_metrics: bool,
 }
 
 impl S3Section {
@@ -134,6 +136,7 @@ impl Default for S3Section {
             drain_delay_ms: 0,
             trusted_proxies: Vec::new(),
             proxy_protocol: false,
+            usage_metrics: false,
         }
     }
 }

@@ -111,7 +111,9 @@ impl AuthorizationStage {
             Operation::HeadBucket
             | Operation::GetBucketLocation
             | Operation::DeleteBucket
-            // The next three operations reject requests that contradict the bucket's other settings.
+            // The next five operations reject requests that contradict the bucket's other settings.
+            | Operation::PutBucketMetricsConfiguration
+            | Operation::DeleteBucketMetricsConfiguration
             | Operation::PutBucketAcl
             | Operation::PutBucketOwnershipControls
             | Operation::PutBucketPolicy => Self::BeforeOperationWithFreshRules,
@@ -251,6 +253,15 @@ impl Authorizer {
             is_fresh,
         );
         Ok(Arc::new(access))
+    }
+
+    /// Returns the cached rules of a bucket, which may be outdated.
+    pub(crate) fn cached_rules(
+        &self,
+        name: &BucketName,
+        engine: &Engine,
+    ) -> Option<Arc<BucketRules>> {
+        self.rules.get(engine.buckets().cached(name)?.bucket)
     }
 
     /// Fetches the current rules of a bucket and caches them. Unchanged settings are not parsed again.

@@ -32,6 +32,7 @@
 //! - `api_error` maps all errors to S3 error codes.
 //! - `request_log` collects the facts of a request for logs and traces.
 //! - `request_metrics` records the metrics and the log line of a request.
+//! - `usage_metrics` counts requests and bytes by bucket, owner and metrics configuration.
 //! - `write_observer` reports changes of objects, so that a restored or copied store detects its
 //!   use.
 //!
@@ -124,6 +125,7 @@ mod slow_reader;
 mod test_gateway;
 mod tls;
 mod upload_body;
+mod usage_metrics;
 mod website;
 mod write_observer;
 
@@ -170,6 +172,7 @@ use request_log::RequestLogs;
 use request_metrics::RequestSeries;
 pub use response_body::{ResponseBody, StreamError};
 pub use tls::{Certificate, Tls, TlsError};
+use usage_metrics::UsageMetrics;
 pub use website::Websites;
 pub use write_observer::WriteObserver;
 
@@ -183,6 +186,7 @@ const QUERY_BUDGET_BYTES: u64 = 32 * 1024 * 1024;
 
 /// Settings of a gateway.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct GatewayConfig {
     /// Mode and dialect of the server. A handler uses its request's value, which also has the client and
     /// the bucket's origin.
@@ -200,6 +204,8 @@ pub struct GatewayConfig {
     pub lists_usable_buckets: Option<bool>,
     /// Whether other machines may send the keys of SSE-C over plain HTTP.
     pub allows_customer_keys_without_tls: bool,
+    /// Whether each bucket and each owner has counters of requests and bytes.
+    pub counts_all_usage: bool,
     /// Settings for verifying request signatures.
     pub signatures: Signatures,
     /// Time after which a request is aborted if its body makes no progress, or almost none.
@@ -292,8 +298,16 @@ impl Gateway {
         let addressing = Addressing::new(config.domains.iter().cloned())
             .with_dialect(config.compatibility.dialect());
         let limits = RateLimiter::new(engine.buckets().meta().clone(), metrics.clone());
+        let authorizer = Arc::new(Authorizer::new(
+            identities.service.clone(),
+            limits.clone(),
+            services.keys.clone(),
+        ));
+        let counts_all = config.counts_all_usage;
+        let usage = UsageMetrics::new(counts_all, Arc::clone(&authorizer), engine.clone(), &metrics);
         Self {
             logs: Arc::new(RequestLogs {
+                usage: Arc::new(usage),
                 access: AccessLogs::new(
                     AccessLogConfig::default(),
                     config.compatibility.dialect(),
@@ -305,11 +319,7 @@ impl Gateway {
                 recorder: Recorder::new(Arc::clone(&clock), Duration::MAX),
                 clock: Arc::clone(&clock),
             }),
-            authorizer: Arc::new(Authorizer::new(
-                identities.service.clone(),
-                limits.clone(),
-                services.keys.clone(),
-            )),
+            authorizer,
             limits,
             engine,
             identities,

@@ -9,6 +9,7 @@ mod bucket_cors;
 mod bucket_encryption;
 mod bucket_lifecycle;
 mod bucket_logging;
+mod bucket_metrics;
 mod bucket_notification;
 mod bucket_object_lock;
 mod bucket_ownership_controls;
@@ -171,6 +172,10 @@ pub(crate) fn dispatch(
         Operation::GetBucketLogging => bucket_logging::get(context).boxed(),
         Operation::PutBucketLogging => bucket_logging::put(context, body).boxed(),
         Operation::PostBucketLogging => bucket_logging::post(context).boxed(),
+        Operation::ListBucketMetricsConfigurations => bucket_metrics::list(context).boxed(),
+        Operation::GetBucketMetricsConfiguration => bucket_metrics::get(context).boxed(),
+        Operation::PutBucketMetricsConfiguration => bucket_metrics::put(context, body).boxed(),
+        Operation::DeleteBucketMetricsConfiguration => bucket_metrics::delete(context).boxed(),
         Operation::GetBucketNotificationConfiguration => bucket_notification::get(context).boxed(),
         Operation::PutBucketNotificationConfiguration => {
             bucket_notification::put(context, body).boxed()
@@ -213,11 +218,9 @@ pub(crate) fn dispatch(
         | Operation::ListBucketAnalyticsConfigurations
         | Operation::ListBucketIntelligentTieringConfigurations
         | Operation::ListBucketInventoryConfigurations
-        | Operation::ListBucketMetricsConfigurations
         | Operation::GetBucketAnalyticsConfiguration
         | Operation::GetBucketIntelligentTieringConfiguration
         | Operation::GetBucketInventoryConfiguration
-        | Operation::GetBucketMetricsConfiguration
         | Operation::GetBucketMetadataConfiguration => unconfigured::get(context).boxed(),
 
         Operation::PutObject => put_object::serve(context, body).boxed(),
@@ -264,8 +267,6 @@ pub(crate) fn dispatch(
         | Operation::DeleteBucketIntelligentTieringConfiguration
         | Operation::PutBucketInventoryConfiguration
         | Operation::DeleteBucketInventoryConfiguration
-        | Operation::PutBucketMetricsConfiguration
-        | Operation::DeleteBucketMetricsConfiguration
         | Operation::CreateBucketMetadataConfiguration
         | Operation::DeleteBucketMetadataConfiguration
         | Operation::CreateBucketMetadataTableConfiguration

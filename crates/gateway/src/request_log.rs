@@ -1,4 +1,4 @@
-//! Records requests for the access logs, the audit log and the recorder.
+//! Records requests for the access logs, the audit log, the recorder and the metrics of usage.
 //!
 //! Like a tracing span, the facts of a request are current while its future or its response body is polled. The
 //! steps of the request add to them through `note`. They are logged when the `Recording` is dropped, so a request
@@ -27,6 +27,7 @@ use crate::faults::Disconnect;
 use crate::proxies::ConnectionSource;
 use crate::request_body::RequestBody;
 use crate::response_body::ResponseBody;
+use crate::usage_metrics::UsageMetrics;
 use facts::RequestFacts;
 pub(crate) use target::LogTarget;
 
@@ -39,6 +40,7 @@ pub(crate) struct RequestLogs {
     pub(crate) access: Arc<AccessLogs>,
     pub(crate) audit: AuditLog,
     pub(crate) recorder: Recorder,
+    pub(crate) usage: Arc<UsageMetrics>,
     pub(crate) clock: SharedClock,
 }
 
@@ -68,6 +70,7 @@ impl Gateway {
             ),
             audit,
             recorder: Recorder::new(Arc::clone(&self.clock), slow_threshold),
+            usage: Arc::clone(&self.logs.usage),
             clock: Arc::clone(&self.clock),
         });
         self
@@ -213,6 +216,7 @@ impl Drop for Recording {
             now,
             facts.usage(facts.user().as_deref()),
         );
+        facts.count_usage(&logs.usage);
         let bucket = facts.logged_bucket();
         let source = facts.logged_copy_source();
         let is_recorded =

@@ -27,6 +27,7 @@ use cairn_s3::error::S3Error;
 use cairn_s3::notification;
 use cairn_s3::website::Website;
 use cairn_s3::xml::encryption::parse_encryption;
+use cairn_s3::xml::metrics::{MetricsConfiguration, parse_metrics_list};
 use cairn_s3::xml::notification::parse_notification;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;
 use cairn_s3::xml::public_access_block::parse_public_access_block;
@@ -67,6 +68,7 @@ pub(crate) struct BucketRules {
     pub(crate) replication: cairn_replication::Rules,
     pub(crate) website: Option<Website>,
     pub(crate) log: Option<Arc<BucketLog>>,
+    pub(crate) metrics: Vec<MetricsConfiguration>,
     /// Import whose source still decides about some keys.
     pub(crate) import: Option<Box<Job>>,
     /// Input of `BucketAccess::compatibility`.
@@ -136,6 +138,7 @@ impl BucketRules {
                 .map_err(|error| ApiError::internal(error.to_string()))?,
             import: job.filter(|job| job.phase != Phase::Finished).map(Box::new),
             website: parsed(&settings, DocumentKind::Website, parse_website)?,
+            metrics: parsed(&settings, DocumentKind::Metrics, parse_metrics_list)?.unwrap_or_default(),
             lifecycle: lifecycle(&settings)?,
             tags: parsed(&settings, DocumentKind::Tagging, parse_tagging)?.unwrap_or_default(),
             notifications: parsed(&settings, DocumentKind::Notification, parse_notification)?

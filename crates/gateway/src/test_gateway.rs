@@ -100,6 +100,7 @@ fn assemble(
         block_public_access: false,
         root_lists_all_buckets: false,
         lists_usable_buckets: None,
+        counts_all_usage: false,
         allows_customer_keys_without_tls: false,
         signatures: Signatures {
             accepts_version_two: false,

@@ -96,6 +96,16 @@ impl Metrics {
         }
     }
 
+    /// Removes the counter with this name and labels, like [`Self::remove_gauge`].
+    ///
+    /// Panics: when the table has no such counter.
+    pub fn remove_counter(&self, name: &str, labels: &[(&str, &str)]) {
+        let Some(AnyFamily::Counter(family)) = self.families.get(name) else {
+            panic!("the metrics table has no counter {name:?}");
+        };
+        family.remove(&owned(labels));
+    }
+
     /// Returns the gauge with this name and labels.
     ///
     /// Panics: when the table has no such gauge.

@@ -180,6 +180,7 @@ codes! {
     TokenRefreshRequired 400 "The provided token must be refreshed."
     TooManyAccessPoints 400 "You have attempted to create more access points than are allowed for an account."
     TooManyBuckets 400 "You have attempted to create more buckets than allowed"
+    TooManyConfigurations 400 "You are attempting to create a new configuration but have already reached the limit."
     TooManyMultiRegionAccessPointregionsError 400 "You have attempted to create a Multi-Region Access Point with more Regions than are allowed for an account."
     TooManyMultiRegionAccessPoints 400 "You have attempted to create more Multi-Region Access Points than are allowed for an account."
     UnauthorizedAccessError 403 "You do not have permission to perform this operation in this Region."

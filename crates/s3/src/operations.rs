@@ -179,8 +179,8 @@ operations! {
     DeleteBucketInventoryConfiguration: DELETE Bucket [Parameter("inventory"), Parameter("id")] "s3:PutInventoryConfiguration" None no;
     ListBucketMetricsConfigurations: GET Bucket [Parameter("metrics")] "s3:GetMetricsConfiguration" None yes;
     GetBucketMetricsConfiguration: GET Bucket [Parameter("metrics"), Parameter("id")] "s3:GetMetricsConfiguration" None yes;
-    PutBucketMetricsConfiguration: PUT Bucket [Parameter("metrics"), Parameter("id")] "s3:PutMetricsConfiguration" Document(MIB) no;
-    DeleteBucketMetricsConfiguration: DELETE Bucket [Parameter("metrics"), Parameter("id")] "s3:PutMetricsConfiguration" None no;
+    PutBucketMetricsConfiguration: PUT Bucket [Parameter("metrics"), Parameter("id")] "s3:PutMetricsConfiguration" Document(MIB) yes;
+    DeleteBucketMetricsConfiguration: DELETE Bucket [Parameter("metrics"), Parameter("id")] "s3:PutMetricsConfiguration" None yes;
     CreateBucketMetadataConfiguration: POST Bucket [Parameter("metadataConfiguration")] "s3:CreateBucketMetadataTableConfiguration" Document(MIB) no;
     GetBucketMetadataConfiguration: GET Bucket [Parameter("metadataConfiguration")] "s3:GetBucketMetadataTableConfiguration" None yes;
     DeleteBucketMetadataConfiguration: DELETE Bucket [Parameter("metadataConfiguration")] "s3:DeleteBucketMetadataTableConfiguration" None no;

@@ -9,6 +9,7 @@ pub mod delete_objects;
 pub mod encryption;
 pub mod lifecycle;
 pub mod lock;
+pub mod metrics;
 pub mod notification;
 pub mod ownership_controls;
 pub mod public_access_block;

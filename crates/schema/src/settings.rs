@@ -468,6 +468,7 @@ pub fn document_kind_number(kind: DocumentKind) -> i32 {
         DocumentKind::Replication => proto::DocumentKind::Replication,
         DocumentKind::MfaDelete => proto::DocumentKind::MfaDelete,
         DocumentKind::Import => proto::DocumentKind::Import,
+        DocumentKind::Metrics => proto::DocumentKind::Metrics,
     }
     .into()
 }

@@ -112,6 +112,7 @@ impl GatewayParts<'_> {
         let minio_api = minio::api(self, gateway.recorder());
         let gateway = Arc::new(gateway.with_minio(minio_api));
         gateway.watch_limits(tasks);
+        gateway.watch_usage_metrics(self.services.clients.topology.clone(), tasks);
         let s3 = gateway.client(Caller::Root);
         let root_id = identities.config().root.identity.id.to_string();
         let imports = Control {
@@ -246,6 +247,7 @@ fn gateway_config(
         root_lists_all_buckets: config.s3.root_lists_all_buckets,
         lists_usable_buckets: config.s3.list_usable_buckets.forced(),
         allows_customer_keys_without_tls: config.s3.allow_sse_c_without_tls,
+        counts_all_usage: config.s3.usage_metrics,
         signatures: Signatures {
             accepts_version_two: config.s3.signature_v2 != Toggle::Off,
             expires_code: Dialect::from(config.s3.dialect).presigned_expiry_out_of_range(),

@@ -58,6 +58,8 @@ pub enum DocumentKind {
     MfaDelete,
     /// Import of the bucket from another server.
     Import,
+    /// All metrics configurations.
+    Metrics,
 }
 
 /// Bucket policy text, and whether the owner may still change the policy.
@@ -212,7 +214,7 @@ impl Document {
 
 impl DocumentKind {
     /// All kinds.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::OwnershipControls,
         Self::PublicAccessBlock,
         Self::Cors,
@@ -227,6 +229,7 @@ impl DocumentKind {
         Self::Replication,
         Self::MfaDelete,
         Self::Import,
+        Self::Metrics,
     ];
 }
 

@@ -24,13 +24,14 @@ use super::usage::UsageRequest;
 pub const PATH: &str = "/admin/v1/show-bucket";
 
 /// Settings that an overview only names.
-const NAMED_SETTINGS: [(DocumentKind, &str); 6] = [
+const NAMED_SETTINGS: [(DocumentKind, &str); 7] = [
     (DocumentKind::Website, "website"),
     (DocumentKind::Cors, "cors"),
     (DocumentKind::Tagging, "tags"),
     (DocumentKind::Notification, "events"),
     (DocumentKind::Replication, "replication"),
     (DocumentKind::Logging, "logging"),
+    (DocumentKind::Metrics, "metrics"),
 ];
 
 /// Bucket with its main settings, in the format of `--json`.

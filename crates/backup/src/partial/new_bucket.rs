@@ -180,6 +180,7 @@ impl NewBucket {
                 | DocumentKind::Tagging
                 | DocumentKind::RequestPayment
                 | DocumentKind::Accelerate
+                | DocumentKind::Metrics
                 | DocumentKind::Encryption => true,
                 DocumentKind::Website | DocumentKind::MfaDelete => is_own_name,
                 DocumentKind::Lifecycle
@@ -261,6 +262,7 @@ pub(super) const fn document_name(kind: DocumentKind) -> Option<&'static str> {
         DocumentKind::Notification => "notifications",
         DocumentKind::Replication => "replication",
         DocumentKind::MfaDelete => "MFA delete",
+        DocumentKind::Metrics => "metrics",
         DocumentKind::Import => return None,
     })
 }

@@ -19,6 +19,7 @@ use crate::origin::RequestOrigin;
 use crate::pipeline::{HOST_ID, UNKNOWN_OPERATION};
 use crate::proxies::ConnectionSource;
 use crate::request_id::HttpRequestId;
+use crate::usage_metrics::{RequestUsage, UsageMetrics};
 
 pub(super) struct RequestFacts {
     /// Facts that need no conversion.
@@ -130,6 +131,27 @@ impl RequestFacts {
             time_us: record.timing.phases.server_us(),
         };
         Some((names, usage))
+    }
+
+    /// Counts a request that has ended for its owner, its bucket and the bucket's metrics configurations.
+    pub(super) fn count_usage(&self, metrics: &UsageMetrics) {
+        let usage = RequestUsage {
+            status: self.record.status,
+            received_bytes: self.record.received_bytes,
+            sent_bytes: self.record.sent_bytes,
+        };
+        if let Some(identity) = &self.identity {
+            metrics.count_for_owner(&identity.id, usage);
+        }
+        let rules = match (&self.access, self.record.error) {
+            (_, Some(error)) if error == Code::NoSuchBucket.name() => None,
+            (Some(access), _) => Some(access.rules()),
+            (None, Some(_)) => metrics.cached_rules(&self.target),
+            (None, None) => None,
+        };
+        if let Some(rules) = rules {
+            metrics.count_for_bucket(&self.target, &rules, usage);
+        }
     }
 
     /// Adds the texts to `record`, which is a copy of the field of that name at the monotonic time `now`.

@@ -387,6 +387,58 @@ pub const TABLE: &[MetricRow] = &[
     ),
     gauge("cairn_http_connections", "Open connections of S3 clients"),
     counter(
+        "cairn_bucket_requests_total",
+        "Requests to a bucket, by bucket; only with `s3.usage_metrics`",
+    ),
+    counter(
+        "cairn_bucket_errors_total",
+        "Failed requests to a bucket, by bucket and class: 4xx or 5xx; only with `s3.usage_metrics`",
+    ),
+    counter(
+        "cairn_bucket_received_bytes_total",
+        "Bytes in the bodies of requests to a bucket, by bucket; only with `s3.usage_metrics`",
+    ),
+    counter(
+        "cairn_bucket_sent_bytes_total",
+        "Bytes in the responses to requests to a bucket, by bucket; only with `s3.usage_metrics`",
+    ),
+    counter(
+        "cairn_owner_requests_total",
+        "Requests signed with the credentials of an owner, by owner; only with `s3.usage_metrics`",
+    ),
+    counter(
+        "cairn_owner_errors_total",
+        "Failed requests signed with the credentials of an owner, by owner and class: 4xx or 5xx; only with `s3.usage_metrics`",
+    ),
+    counter(
+        "cairn_owner_received_bytes_total",
+        "Bytes in the bodies of requests signed with the credentials of an owner, by owner; only with `s3.usage_metrics`",
+    ),
+    counter(
+        "cairn_owner_sent_bytes_total",
+        "Bytes in the responses to requests signed with the credentials of an owner, by owner; only with `s3.usage_metrics`",
+    ),
+    counter(
+        "cairn_filter_requests_total",
+        "Requests that a metrics configuration selects, by bucket and filter",
+    ),
+    counter(
+        "cairn_filter_errors_total",
+        "Failed requests that a metrics configuration selects, by bucket, filter and class: 4xx or 5xx",
+    ),
+    counter(
+        "cairn_filter_received_bytes_total",
+        "Bytes in the bodies of requests that a metrics configuration selects, by bucket and filter",
+    ),
+    counter(
+        "cairn_filter_sent_bytes_total",
+        "Bytes in the responses to requests that a metrics configuration selects, by bucket and filter",
+    ),
+    counter(
+        "cairn_http_uncounted_requests_total",
+        "Requests that got no counters of their own because of the limit on series, by kind: bucket, owner or filter",
+    ),
+    counter(
         "cairn_active_storage_incoming_requests_total",
         "Active storage requests received, by `http_method` and `path` (`other` if unknown)",
     ),

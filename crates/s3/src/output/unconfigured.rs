@@ -37,7 +37,6 @@ pub fn unconfigured(operation: Operation, bucket: &BucketName) -> Result<Respons
         Operation::ListBucketInventoryConfigurations => {
             empty_list("ListInventoryConfigurationsResult")
         }
-        Operation::ListBucketMetricsConfigurations => empty_list("ListMetricsConfigurationsResult"),
         Operation::GetBucketMetadataConfiguration => missing(Code::MetadataConfigurationNotFound),
         _ => Err(Code::NoSuchConfiguration.into()),
     }

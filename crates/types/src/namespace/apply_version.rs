@@ -67,7 +67,7 @@ use crate::version::NamedVersion;
 /// - version ids that a response has announced before the commit
 /// - completions that take over a held source although some of their parts are no slices
 /// - settings that the store keeps
-/// - limits on bytes per second
+/// - limits on bytes per second, and metrics configurations
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
@@ -181,6 +181,9 @@ pub const MIXED_COPY_VERSION: u32 = 11;
 /// Apply version that introduced limits on bytes per second.
 pub const BYTE_RATE_VERSION: u32 = 11;
 
+/// Apply version that introduced `DocumentKind::Metrics`.
+pub const METRICS_VERSION: u32 = 11;
+
 /// Apply version from which a version can keep its id or its ETag from a backup.
 const RESTORED_VERSION: u32 = 10;
 
@@ -262,6 +265,11 @@ fn version_above_9(mutation: &Mutation) -> Option<u32> {
     match mutation {
         _ if has_announced_id(mutation) => Some(ANNOUNCED_ID_VERSION),
         _ if has_byte_rate(mutation) => Some(BYTE_RATE_VERSION),
+        Mutation::Data(DataMutation::ChangeSettings {
+            change:
+                SettingChange::Document { kind, .. } | SettingChange::Subscribed { kind, .. },
+            ..
+        }) if *kind == DocumentKind::Metrics => Some(METRICS_VERSION),
         Mutation::Data(DataMutation::Import(_, ImportMutation::Prove { .. })) => {
             Some(IMPORT_PROOF_VERSION)
         }

@@ -26,11 +26,9 @@ const WITHOUT_EFFECT: &[Operation] = &[
     Operation::GetBucketIntelligentTieringConfiguration,
     Operation::GetBucketInventoryConfiguration,
     Operation::GetBucketMetadataConfiguration,
-    Operation::GetBucketMetricsConfiguration,
     Operation::ListBucketAnalyticsConfigurations,
     Operation::ListBucketIntelligentTieringConfigurations,
     Operation::ListBucketInventoryConfigurations,
-    Operation::ListBucketMetricsConfigurations,
     Operation::PutBucketAccelerateConfiguration,
 ];
 
