@@ -7,7 +7,8 @@
 //!
 //! Connections:
 //!
-//! - `listen` accepts connections up to a limit, closes those that stall, and shuts them down.
+//! - `listen` accepts connections up to a limit, closes those that stall or must make room, and
+//!   shuts them down.
 //! - `tls` performs the handshakes of HTTPS, and negotiates the protocol.
 //! - `lookahead` inspects the first bytes of a connection, before its protocol is known.
 //! - `http2` serves HTTP/2 connections, and limits their streams and windows.

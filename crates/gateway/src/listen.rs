@@ -1,5 +1,8 @@
 //! Client connections: accepts them up to a limit, closes those that stall, and shuts them down gracefully.
 
+mod connection_use;
+mod slots;
+
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -21,7 +24,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio_io_timeout::TimeoutStream;
 use tokio_rustls::server::TlsStream;
 
@@ -34,6 +37,8 @@ use crate::request_body::UnreadFlag;
 use crate::slow_reader::SlowReaderGuard;
 use crate::tls::{Protocols, Tls, cipher_suite, encryption, is_http_2};
 use crate::{Gateway, framing, http2, pipeline};
+pub(crate) use connection_use::ConnectionUse;
+pub use slots::ConnectionSlots;
 
 /// Maximum size of a request head in bytes. Larger ones are rejected with 431.
 pub(crate) const MAX_HEAD_LEN: u32 = 64 * 1024;
@@ -64,66 +69,6 @@ pub(crate) const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum time for discarding a body. Much shorter than the time that requests get to finish when the
 /// process stops.
 pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Limit on the number of open connections. Further ones wait in the socket's backlog. Cloning shares the
-/// limit.
-#[derive(Debug, Clone)]
-pub struct ConnectionSlots {
-    /// One permit for each connection that can still be opened. The semaphore is never closed.
-    free: Arc<Semaphore>,
-    limit: Arc<Mutex<usize>>,
-    /// Permits for the share that this value and its clones may use.
-    share: Option<Arc<Semaphore>>,
-}
-
-impl ConnectionSlots {
-    /// Allows `limit` connections at a time.
-    pub fn new(limit: usize) -> Self {
-        let limit = limit.min(Semaphore::MAX_PERMITS);
-        Self {
-            free: Arc::new(Semaphore::new(limit)),
-            limit: Arc::new(Mutex::new(limit)),
-            share: None,
-        }
-    }
-
-    /// Changes the limit. Closes no connection: if more than `limit` are open, waits until enough of them
-    /// have ended. Meanwhile, each listener accepts at most one new connection. Cancel safe: a cancelled call
-    /// leaves the old limit in force.
-    pub async fn resize(&self, limit: usize) {
-        let limit = limit.min(Semaphore::MAX_PERMITS);
-        let mut current = self.limit.lock().await;
-        if limit > *current {
-            self.free.add_permits(limit - *current);
-            *current = limit;
-        }
-        while limit < *current {
-            let excess = u32::try_from(*current - limit).unwrap_or(u32::MAX);
-            let permits = self.free.acquire_many(excess).await;
-            permits.expect("the semaphore is never closed").forget();
-            *current = current.saturating_sub(usize::try_from(excess).unwrap_or(usize::MAX));
-        }
-    }
-
-    /// Returns a limit for listeners that may together use only half of the slots that are free now.
-    #[must_use]
-    pub fn half(&self) -> Self {
-        let share = Semaphore::new(self.free.available_permits().div_ceil(2));
-        Self {
-            share: Some(Arc::new(share)),
-            ..self.clone()
-        }
-    }
-
-    async fn acquire(&self) -> Vec<OwnedSemaphorePermit> {
-        let mut permits = Vec::new();
-        for slots in self.share.iter().chain([&self.free]) {
-            let permit = Arc::clone(slots).acquire_owned().await;
-            permits.push(permit.expect("the semaphore is never closed"));
-        }
-        permits
-    }
-}
 
 /// APIs that a listener serves.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -200,6 +145,8 @@ pub fn serve(
                 tls: tls.clone(),
                 proxies: proxies.clone(),
                 kind,
+                slots: limit.clone(),
+                requests: Arc::default(),
                 tasks: tasks.clone(),
             };
             tasks.spawn_until_done("connection", server.serve(accepted, shutdown));
@@ -326,18 +273,31 @@ impl Drop for OpenConnection {
     }
 }
 
-/// Shared state of the connections of one listener.
+/// Server of one connection.
 struct ConnectionServer {
     gateway: Arc<Gateway>,
     tls: Option<Arc<Tls>>,
     proxies: TrustedProxies,
     kind: ListenerKind,
+    slots: ConnectionSlots,
+    requests: Arc<ConnectionUse>,
     tasks: Tasks,
 }
 
 impl ConnectionServer {
-    async fn serve(self, accepted: Accepted, mut shutdown: ShutdownSignal) {
+    async fn serve(self, accepted: Accepted, shutdown: ShutdownSignal) {
         let _open = OpenConnection::new(self.gateway.connections());
+        let peer = accepted.peer;
+        tokio::select! {
+            biased;
+            () = self.serve_to_end(accepted, shutdown) => {}
+            () = self.slots.evicted(&self.requests) => {
+                tracing::debug!(%peer, "closed an idle anonymous connection to make room");
+            }
+        }
+    }
+
+    async fn serve_to_end(&self, accepted: Accepted, mut shutdown: ShutdownSignal) {
         let mut socket = guarded_socket(accepted.stream);
         let peer = accepted.peer;
         let opening = self.read_opening(&mut socket, peer);
@@ -390,7 +350,7 @@ impl ConnectionServer {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let source = source.on_listener(self.kind);
+        let source = source.on_listener(self.kind, Arc::clone(&self.requests));
         if is_http_2 {
             let gateway = Arc::clone(&self.gateway);
             Ok(http2::drive(stream, gateway, source, &self.tasks, shutdown).await?)
@@ -672,34 +632,6 @@ mod tests {
         assert!(tasks.stop_and_join(SOON).await);
         assert!(ended.stop_and_join(SOON).await);
         assert!(TcpStream::connect(address).await.is_err());
-    }
-
-    #[tokio::test]
-    async fn smaller_limit_closes_no_connection_and_larger_limit_applies_at_once() {
-        let limit = ConnectionSlots::new(3);
-        let held = [limit.acquire().await, limit.acquire().await];
-        let [first, second] = held;
-        limit.resize(2).await;
-        let is_full = async |limit: &ConnectionSlots| {
-            let taking = tokio::time::timeout(Duration::from_millis(20), limit.acquire());
-            taking.await.is_err()
-        };
-        assert!(is_full(&limit).await);
-        // Lowering the limit waits until one of the two open connections ends, and its slot is not reused.
-        let mut shrinking = pin!(limit.resize(1));
-        assert!(futures::poll!(&mut shrinking).is_pending());
-        assert!(is_full(&limit).await);
-        drop(first);
-        shrinking.await;
-        assert!(is_full(&limit).await);
-        drop(second);
-        drop(limit.acquire().await);
-        limit.resize(4).await;
-        let mut held = Vec::new();
-        for _ in 0..4 {
-            held.push(limit.acquire().await);
-        }
-        assert!(is_full(&limit).await);
     }
 
     #[test]

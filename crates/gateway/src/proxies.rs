@@ -14,7 +14,7 @@ use http::HeaderMap;
 use ipnet::{IpNet, Ipv4Net};
 use tokio::io::AsyncRead;
 
-use crate::listen::ListenerKind;
+use crate::listen::{ConnectionUse, ListenerKind};
 use crate::lookahead::Lookahead;
 use crate::origin::{Encryption, RequestOrigin};
 pub(crate) use header::{HeaderError, ProxyHeader};
@@ -104,6 +104,8 @@ pub(crate) struct ConnectionSource {
     /// All trusted proxies if the sender is one of them, otherwise `None`.
     proxies: Option<TrustedProxies>,
     listener: ListenerKind,
+    /// `None` for a call within the process.
+    requests: Option<Arc<ConnectionUse>>,
     /// Cipher suite of a client that is connected without a proxy.
     pub(crate) cipher_suite: Option<&'static str>,
 }
@@ -115,13 +117,26 @@ impl ConnectionSource {
             origin,
             proxies: None,
             listener: ListenerKind::default(),
+            requests: None,
             cipher_suite: None,
         }
     }
 
-    /// Records the listener that has accepted the connection.
-    pub(crate) fn on_listener(self, listener: ListenerKind) -> Self {
-        Self { listener, ..self }
+    /// Records the listener that has accepted the connection, and its record of the connection's requests.
+    pub(crate) fn on_listener(self, listener: ListenerKind, requests: Arc<ConnectionUse>) -> Self {
+        Self {
+            listener,
+            requests: Some(requests),
+            ..self
+        }
+    }
+
+    /// Notes the start of a request, and returns the record in which it has to end. Returns `None` if the connection
+    /// cannot be closed to make room anyway.
+    pub(crate) fn begin_request(&self) -> Option<Arc<ConnectionUse>> {
+        let requests = self.requests.as_ref().filter(|requests| !requests.is_kept())?;
+        requests.begin_request();
+        Some(Arc::clone(requests))
     }
 
     /// Records the cipher suite of the gateway's socket, unless it may be that of a proxy.

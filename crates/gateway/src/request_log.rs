@@ -24,6 +24,7 @@ use http_body::Body;
 use crate::Gateway;
 use crate::authorize::BucketAccess;
 use crate::faults::Disconnect;
+use crate::listen::ConnectionUse;
 use crate::proxies::ConnectionSource;
 use crate::request_body::RequestBody;
 use crate::response_body::ResponseBody;
@@ -50,6 +51,8 @@ pub(crate) struct Recording {
     facts: Mutex<RequestFacts>,
     stopwatch: Stopwatch,
     registration: Registration,
+    /// Result of `ConnectionSource::begin_request`.
+    connection: Option<Arc<ConnectionUse>>,
 }
 
 impl Gateway {
@@ -140,6 +143,7 @@ impl Recording {
             facts: Mutex::new(facts),
             stopwatch: Stopwatch::start(Arc::clone(&logs.clock), started),
             registration: logs.recorder.begin(Weak::<Self>::clone(recording), started),
+            connection: source.begin_request(),
         })
     }
 
@@ -217,6 +221,9 @@ impl Drop for Recording {
             facts.usage(facts.user().as_deref()),
         );
         facts.count_usage(&logs.usage);
+        if let Some(connection) = &self.connection {
+            connection.end_request(facts.identity.is_some(), facts.record.sent_bytes);
+        }
         let bucket = facts.logged_bucket();
         let source = facts.logged_copy_source();
         let is_recorded =
