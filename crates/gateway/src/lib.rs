@@ -305,7 +305,12 @@ impl Gateway {
             services.keys.clone(),
         ));
         let counts_all = config.counts_all_usage;
-        let usage = UsageMetrics::new(counts_all, Arc::clone(&authorizer), engine.clone(), &metrics);
+        let usage = UsageMetrics::new(
+            counts_all,
+            Arc::clone(&authorizer),
+            engine.clone(),
+            &metrics,
+        );
         Self {
             logs: Arc::new(RequestLogs {
                 usage: Arc::new(usage),

@@ -99,7 +99,9 @@ impl RequestPayload {
         context: OperationContext<'_>,
     ) -> Result<Response<ResponseBody>, ApiError> {
         let gateway = context.gateway;
-        gateway.pace_upload(context.authorized, self.body_mut()).await;
+        gateway
+            .pace_upload(context.authorized, self.body_mut())
+            .await;
         match self {
             Self::Body(body) => ops::dispatch(context, body).await,
             Self::Form(form) => Box::pin(post_object::serve(context, *form)).await,

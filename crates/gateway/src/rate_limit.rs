@@ -6,11 +6,14 @@
 mod byte_limit;
 mod limiter;
 mod pace;
+mod rejections;
 
-use cairn_policy::{CanonicalId, Identity};
+use cairn_policy::Identity;
 use cairn_runtime::Tasks;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
+use cairn_types::id::BucketId;
+use cairn_types::settings::Quota;
 use http_body::Body;
 
 use self::limiter::RateError;
@@ -48,7 +51,7 @@ impl Gateway {
         access: Option<&BucketAccess>,
     ) -> Option<Pace> {
         let bucket = access.and_then(BucketAccess::charged_quota);
-        self.limits.pace(account_of(caller), bucket)
+        self.pace(caller, bucket)
     }
 
     /// Subjects the rest of a request's body to the limits on bytes per second.
@@ -63,15 +66,18 @@ impl Gateway {
             Some(access) => Box::pin(access.recent_quota()).await,
             None => None,
         };
-        if let Some(pace) = self.limits.pace(account_of(&authorized.caller), bucket) {
+        if let Some(pace) = self.pace(&authorized.caller, bucket) {
             body.slow_down(pace);
         }
     }
-}
 
-/// Returns the account whose credentials have signed a request.
-fn account_of(caller: &RequestCaller) -> Option<&CanonicalId> {
-    Some(&caller.signer.as_ref()?.credential.identity.id)
+    /// Returns the pace for the owners that `charge_account` has charged, and for a bucket.
+    fn pace(&self, caller: &RequestCaller, bucket: Option<(BucketId, Quota)>) -> Option<Pace> {
+        let signer = caller.signer.as_ref();
+        let signer = signer.map(|signer| &*signer.credential.identity);
+        let owners = signer.map(|signer| &signer.id).into_iter();
+        self.limits.pace(owners, bucket)
+    }
 }
 
 impl From<RateError> for ApiError {

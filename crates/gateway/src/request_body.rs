@@ -132,7 +132,10 @@ where
     B::Error: Into<BoxedError>,
 {
     /// Returns the next frame that the client sends.
-    fn poll_client(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxedError>>> {
+    fn poll_client(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, BoxedError>>> {
         // Bytes that have arrived are accepted, even after the timeout.
         if let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(cx) {
             self.client_wait = None;

@@ -138,7 +138,8 @@ impl BucketRules {
                 .map_err(|error| ApiError::internal(error.to_string()))?,
             import: job.filter(|job| job.phase != Phase::Finished).map(Box::new),
             website: parsed(&settings, DocumentKind::Website, parse_website)?,
-            metrics: parsed(&settings, DocumentKind::Metrics, parse_metrics_list)?.unwrap_or_default(),
+            metrics: parsed(&settings, DocumentKind::Metrics, parse_metrics_list)?
+                .unwrap_or_default(),
             lifecycle: lifecycle(&settings)?,
             tags: parsed(&settings, DocumentKind::Tagging, parse_tagging)?.unwrap_or_default(),
             notifications: parsed(&settings, DocumentKind::Notification, parse_notification)?

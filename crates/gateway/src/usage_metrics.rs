@@ -107,7 +107,8 @@ impl UsageMetrics {
         }
         let key = target.key().map(ObjectKey::as_str);
         for filter in rules.metrics.iter().filter(|filter| filter.selects(key)) {
-            self.filters.count([bucket, &filter.id], &rules.owner, usage);
+            self.filters
+                .count([bucket, &filter.id], &rules.owner, usage);
         }
     }
 
@@ -134,7 +135,9 @@ impl UsageMetrics {
             }
             tokio::time::sleep(BUCKET_INTERVAL).await;
         }
-        self.remove_deleted_owners(identities).await.map_err(LookupFailed)
+        self.remove_deleted_owners(identities)
+            .await
+            .map_err(LookupFailed)
     }
 
     async fn remove_deleted_owners(&self, identities: &Identities) -> Result<(), ApiError> {
@@ -143,8 +146,9 @@ impl UsageMetrics {
             return Ok(());
         }
         let directory = identities.service.refresh().await?;
-        let exists =
-            |id: CanonicalId| id == *identities.root_id() || directory.accounts().account(&id).is_some();
+        let exists = |id: CanonicalId| {
+            id == *identities.root_id() || directory.accounts().account(&id).is_some()
+        };
         for [owner, _] in &owners {
             if !CanonicalId::parse(owner).is_ok_and(exists) {
                 self.owners.remove([owner, ""]);

@@ -26,8 +26,8 @@ tokio::task_local! {
 pub enum Phase {
     /// Wait that the client has requested: a long poll, or a stream of events.
     Idle,
-    /// Wait for the client to send the request's body, or to take the response. Includes the wait for a limit on
-    /// bytes per second.
+    /// Wait for the client to send the request's body, or to take the response. Includes the delays that a client
+    /// incurs by exceeding a rate.
     Client,
     /// Wait for shards, including the network to their storage nodes.
     Disks,

@@ -239,6 +239,11 @@ impl Quota {
         self.bytes.is_some() || self.objects.is_some()
     }
 
+    /// Whether there is a limit on requests or bytes per second.
+    pub const fn limits_rate(self) -> bool {
+        self.requests_per_second.is_some() || self.bytes_per_second.is_some()
+    }
+
     /// Returns the metadata format that the rates need; 1 without rates. Older metadata nodes would drop them
     /// without an error.
     pub const fn min_format(self) -> u32 {

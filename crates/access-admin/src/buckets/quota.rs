@@ -99,7 +99,7 @@ impl BucketAdmin {
                     bytes: edit.bytes,
                     objects: edit.objects,
                     requests_per_second: edit.requests_per_second,
-            bytes_per_second: edit.bytes_per_second,
+                    bytes_per_second: edit.bytes_per_second,
                 };
                 let quota = limits.apply(before);
                 if quota != before {

@@ -58,7 +58,8 @@ pub struct Overview {
     pub grants: Vec<Grant>,
     /// Lifecycle rules.
     pub rules: Vec<RuleSummary>,
-    /// Further settings that the bucket has: `policy`, `website`, `cors`, `tags`, `events`, `replication`, `logging`.
+    /// Further settings that the bucket has: `policy`, `website`, `cors`, `tags`, `events`, `replication`, `logging`,
+    /// `metrics`.
     pub settings: Vec<String>,
 }
 

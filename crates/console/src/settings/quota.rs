@@ -67,7 +67,11 @@ pub(super) async fn save(
     let command = with_limit(command, "--bytes", edit.bytes);
     let command = with_limit(command, "--objects", edit.objects);
     let command = with_limit(command, "--requests-per-second", edit.requests_per_second);
-    Ok(with_limit(command, "--bytes-per-second", edit.bytes_per_second))
+    Ok(with_limit(
+        command,
+        "--bytes-per-second",
+        edit.bytes_per_second,
+    ))
 }
 
 /// Sets the one limit that MinIO's admin API has.

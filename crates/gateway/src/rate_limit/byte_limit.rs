@@ -71,8 +71,11 @@ impl ByteLimit {
     async fn borrow(&self, len: u64) -> Duration {
         let now = self.now();
         let next_spare_at = |at_ms| (at_ms <= millis(now)).then(|| millis(now + SPARE_INTERVAL));
-        let turn =
-            (self.next_spare_at_ms).fetch_update(Ordering::Relaxed, Ordering::Relaxed, next_spare_at);
+        let turn = (self.next_spare_at_ms).fetch_update(
+            Ordering::Relaxed,
+            Ordering::Relaxed,
+            next_spare_at,
+        );
         let spare = turn.map_or(0, |_| self.spare_len());
         let meta = self.meta.with_deadline(now + TOKEN_TIMEOUT);
         match meta.borrow_tokens(&self.name, self.rate, len + spare).await {

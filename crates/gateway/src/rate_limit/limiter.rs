@@ -27,6 +27,7 @@ use tokio::sync::Mutex;
 
 use super::byte_limit::ByteLimit;
 use super::pace::Pace;
+use super::rejections::Rejections;
 
 /// Interval at which a gateway looks for changed quotas of accounts.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -68,6 +69,7 @@ struct SharedLimiter {
     /// Tokens by subject and rate. The lock is held during a call for more, so that requests share the call.
     tokens: Cache<(Subject, NonZeroU32), Arc<Mutex<Tokens>>>,
     byte_limits: Cache<(Subject, NonZeroU64), Arc<ByteLimit>>,
+    rejections: Cache<Subject, Arc<Rejections>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -96,6 +98,7 @@ impl RateLimiter {
             accounts: ArcSwap::from_pointee(accounts),
             tokens: Cache::new(LIMITS_MAX),
             byte_limits: Cache::new(LIMITS_MAX),
+            rejections: Cache::new(LIMITS_MAX),
         });
         Self { shared }
     }
@@ -132,13 +135,10 @@ impl RateLimiter {
     /// The request must be rejected.
     pub(crate) async fn charge_account(&self, owner: &CanonicalId) -> Result<(), RateError> {
         let quota = self.quota_of(owner);
-        if let Some(rate) = quota.bytes_per_second {
-            self.shared.check_backlog(Subject::Account(owner.clone()), rate)?;
+        if !quota.limits_rate() {
+            return Ok(());
         }
-        match quota.requests_per_second {
-            Some(rate) => Box::pin(self.shared.charge(Subject::Account(owner.clone()), rate)).await,
-            None => Ok(()),
-        }
+        Box::pin(self.shared.admit(Subject::Account(owner.clone()), quota)).await
     }
 
     /// Counts a request toward the rate in the quota of a bucket. Does not wait if there is no limit.
@@ -150,22 +150,19 @@ impl RateLimiter {
         bucket: BucketId,
         quota: Quota,
     ) -> Result<(), RateError> {
-        if let Some(rate) = quota.bytes_per_second {
-            self.shared.check_backlog(Subject::Bucket(bucket), rate)?;
+        if !quota.limits_rate() {
+            return Ok(());
         }
-        match quota.requests_per_second {
-            Some(rate) => Box::pin(self.shared.charge(Subject::Bucket(bucket), rate)).await,
-            None => Ok(()),
-        }
+        Box::pin(self.shared.admit(Subject::Bucket(bucket), quota)).await
     }
 
-    /// Returns the pace of a body that counts toward an account and a bucket; `None` if neither limits its bytes.
-    pub(super) fn pace(
+    /// Returns the pace of a body that counts toward these owners and a bucket; `None` if none limits its bytes.
+    pub(super) fn pace<'a>(
         &self,
-        account: Option<&CanonicalId>,
+        owners: impl Iterator<Item = &'a CanonicalId>,
         bucket: Option<(BucketId, Quota)>,
     ) -> Option<Pace> {
-        let of_account = account.and_then(|owner| {
+        let of_owners = owners.filter_map(|owner| {
             let rate = self.quota_of(owner).bytes_per_second?;
             Some(self.shared.byte_limit(Subject::Account(owner.clone()), rate))
         });
@@ -173,8 +170,8 @@ impl RateLimiter {
             let rate = quota.bytes_per_second?;
             Some(self.shared.byte_limit(Subject::Bucket(bucket), rate))
         });
-        let is_limited = of_account.is_some() || of_bucket.is_some();
-        is_limited.then(|| Pace::new(of_account.into_iter().chain(of_bucket)))
+        let limits: Vec<_> = of_owners.chain(of_bucket).collect();
+        (!limits.is_empty()).then(|| Pace::new(limits))
     }
 }
 
@@ -195,7 +192,33 @@ impl SharedLimiter {
         Ok(())
     }
 
-    async fn charge(&self, subject: Subject, rate: NonZeroU32) -> Result<(), RateError> {
+    async fn admit(&self, subject: Subject, quota: Quota) -> Result<(), RateError> {
+        let is_overloaded = (quota.bytes_per_second)
+            .is_some_and(|rate| self.byte_limit(subject.clone(), rate).is_overloaded());
+        let is_admitted = match quota.requests_per_second {
+            _ if is_overloaded => false,
+            Some(rate) => self.take_token(subject.clone(), rate).await?,
+            None => true,
+        };
+        if is_admitted {
+            return Ok(());
+        }
+        let labels = [("limit", subject.kind())];
+        self.metrics
+            .counter("cairn_http_throttled_requests_total", &labels)
+            .inc();
+        let create = || Ok::<_, Infallible>(Arc::default());
+        let Ok(rejections) = self.rejections.get_or_insert_with(&subject, create);
+        let delay = rejections.delay(self.meta.clock().monotonic());
+        if !delay.is_zero() {
+            let _delayed = phases::wait(Phase::Client);
+            tokio::time::sleep(delay).await;
+        }
+        Err(RateError::Exceeded)
+    }
+
+    /// Takes the token for one request. Returns `false` if there is none.
+    async fn take_token(&self, subject: Subject, rate: NonZeroU32) -> Result<bool, RateError> {
         let clock = self.meta.clock();
         let deadline = clock.monotonic() + TOKEN_TIMEOUT;
         let key = (subject, rate);
@@ -217,18 +240,10 @@ impl SharedLimiter {
         }
         // Tokens of requests that were cancelled while they waited are dropped here.
         let Some(left) = tokens.count.min(wanted).checked_sub(1) else {
-            return Err(self.throttled(key.0.kind()));
+            return Ok(false);
         };
         tokens.count = left;
-        Ok(())
-    }
-
-    fn check_backlog(&self, subject: Subject, rate: NonZeroU64) -> Result<(), RateError> {
-        let kind = subject.kind();
-        if self.byte_limit(subject, rate).is_overloaded() {
-            return Err(self.throttled(kind));
-        }
-        Ok(())
+        Ok(true)
     }
 
     fn byte_limit(&self, subject: Subject, rate: NonZeroU64) -> Arc<ByteLimit> {
@@ -239,14 +254,6 @@ impl SharedLimiter {
         };
         let Ok(limit) = self.byte_limits.get_or_insert_with(&key, create);
         limit
-    }
-
-    /// Counts a request that a limit of this `Subject::kind` rejects.
-    fn throttled(&self, kind: &str) -> RateError {
-        self.metrics
-            .counter("cairn_http_throttled_requests_total", &[("limit", kind)])
-            .inc();
-        RateError::Exceeded
     }
 }
 

@@ -21,9 +21,9 @@ pub(crate) struct Pace {
 }
 
 impl Pace {
-    pub(super) fn new(limits: impl Iterator<Item = Arc<ByteLimit>>) -> Self {
+    pub(super) fn new(limits: Vec<Arc<ByteLimit>>) -> Self {
         Self {
-            limits: limits.collect(),
+            limits: limits.into(),
             held: Bytes::new(),
             wait: None,
         }

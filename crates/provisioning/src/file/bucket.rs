@@ -72,7 +72,12 @@ const EXPIRY_RULE: Schema = Schema {
 
 const QUOTA: Schema = Schema {
     subject: "a quota",
-    keys: &["bytes", "objects", "requests_per_second", "bytes_per_second"],
+    keys: &[
+        "bytes",
+        "objects",
+        "requests_per_second",
+        "bytes_per_second",
+    ],
     aliases: &[("size", "bytes")],
 };
 

@@ -57,8 +57,7 @@ impl CustomerKey {
 
     /// Returns the error for a key that was sent without TLS.
     pub fn insecure_connection() -> S3Error {
-        invalid(format!("{REQUESTS_MUST} be made over a secure connection."))
-            .hint(
+        invalid(format!("{REQUESTS_MUST} be made over a secure connection.")).hint(
             "use HTTPS: set s3.tls_certificate_file, or name the proxy in s3.trusted_proxies; \
              on a trusted network, set s3.allow_sse_c_without_tls",
         )

@@ -266,8 +266,7 @@ fn version_above_9(mutation: &Mutation) -> Option<u32> {
         _ if has_announced_id(mutation) => Some(ANNOUNCED_ID_VERSION),
         _ if has_byte_rate(mutation) => Some(BYTE_RATE_VERSION),
         Mutation::Data(DataMutation::ChangeSettings {
-            change:
-                SettingChange::Document { kind, .. } | SettingChange::Subscribed { kind, .. },
+            change: SettingChange::Document { kind, .. } | SettingChange::Subscribed { kind, .. },
             ..
         }) if *kind == DocumentKind::Metrics => Some(METRICS_VERSION),
         Mutation::Data(DataMutation::Import(_, ImportMutation::Prove { .. })) => {

@@ -39,7 +39,9 @@ fn describe(document: &Value) -> Sentence {
         quota.bytes.map(format::size),
         quota.objects.map(text::quota::object_count),
         quota.requests_per_second.map(text::quota::request_count),
-        quota.bytes_per_second.map(|rate| text::quota::per_second(format::size(rate))),
+        quota
+            .bytes_per_second
+            .map(|rate| text::quota::per_second(format::size(rate))),
     ];
     Sentence::new(text::quota::at_most(all_of(limits.into_iter().flatten())))
 }
