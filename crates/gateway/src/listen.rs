@@ -273,7 +273,7 @@ impl Drop for OpenConnection {
     }
 }
 
-/// Server of one connection.
+/// Settings of a listener, with the state of one of its connections.
 struct ConnectionServer {
     gateway: Arc<Gateway>,
     tls: Option<Arc<Tls>>,

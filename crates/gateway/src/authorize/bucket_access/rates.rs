@@ -14,7 +14,7 @@ use crate::api_error::ApiError;
 const QUOTA_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Time after which an upload begins with the cached quota.
-const QUOTA_TIMEOUT: Duration = Duration::from_millis(100);
+const QUOTA_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl BucketAccess {
     /// Returns the bucket's id and quota; `None` unless the request counts toward the bucket's rates.
