@@ -7,6 +7,7 @@ use clap::{Args as Group, Parser, Subcommand, ValueEnum};
 use crate::events::EventsArgs;
 use crate::expiry::ExpiryArgs;
 use crate::identity::IdentityArgs;
+use crate::tenants::TenantsArgs;
 
 /// Load tool for S3 endpoints: open and closed loop, HDR histograms, and the server's own counters.
 #[derive(Debug, Parser)]
@@ -96,6 +97,8 @@ pub(crate) enum Command {
     Identity(IdentityArgs),
     /// Measure small writes with a change feed and a webhook against those without, always on a new server.
     Events(EventsArgs),
+    /// Measure one account's small reads beside a greedy account, with and without limits, always on a new server.
+    Tenants(TenantsArgs),
 }
 
 /// Operation of a measurement.

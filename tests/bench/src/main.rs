@@ -28,6 +28,7 @@ mod run;
 mod start;
 mod suite;
 mod target;
+mod tenants;
 mod workload;
 
 use std::process::ExitCode;
@@ -84,6 +85,7 @@ async fn perform(args: Args) -> Result<(), Failure> {
         Command::Expiry(expiry) => expiry::perform(&target, &expiry).await?,
         Command::Events(rounds) => events::perform(&target, &rounds).await?,
         Command::Identity(sizes) => identity::perform(&sizes).await?,
+        Command::Tenants(rounds) => tenants::perform(&target, &rounds).await?,
     };
     report::print(&reports, json)?;
     let failed: u64 = reports.iter().map(report::Report::failed).sum();
