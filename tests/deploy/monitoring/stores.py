@@ -44,6 +44,7 @@ class Store:
         rule |= {"DeleteMarkerReplication": {"Status": "Enabled"}, "Destination": {"Bucket": f"arn:aws:s3:::{COPY}"}}
         rules = {"Role": "arn:aws:iam::000000000000:role/unused", "Rules": [rule]}
         self.s3.put_bucket_replication(Bucket=SOURCE, ReplicationConfiguration=rules)
+        self.s3.put_bucket_metrics_configuration(Bucket=SOURCE, Id="all", MetricsConfiguration={"Id": "all"})
 
     def send_requests(self) -> None:
         """Sends one request of each common kind, and one that fails."""
@@ -80,6 +81,7 @@ def single_server(home: Path) -> Iterator[Store]:
         "CAIRN_AUDIT_FILE": home / "audit.log",
         "CAIRN_S3_TLS_CERTIFICATE_FILE": certificate,
         "CAIRN_S3_TLS_KEY_FILE": key,
+        "CAIRN_S3_USAGE_METRICS": "true",
         "HOME": home,
     }
     with DevServer(home, disks=4, variables=variables, subcommand="serve") as server:
@@ -98,6 +100,7 @@ def cluster(home: Path) -> Iterator[Store]:
     environment = {"PATH": os.environ["PATH"], "HOME": str(home)}
     options = ["--storage", "4", "--gateways", "1", "--profile", "2+2", "--set", "meta.data_groups=1"]
     options += ["--set", f"backup.destination={backup}", "--set", f"cluster.provision_file={provisioning}"]
+    options += ["--set", "s3.usage_metrics=true"]
     with LocalCluster(directory, *options, environment=environment) as running:
         consoles = {process["name"]: process["admin"] for process in running.processes()}
         s3 = load.client(running.endpoints[0], running.access_key, running.secret_key)
