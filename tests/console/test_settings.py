@@ -169,7 +169,7 @@ def test_operator_sets_a_quota_that_the_owner_can_only_see(page: Page, browsers:
     owner, bucket = server.user(), unique("bucket")
     client = server.client("s3", owner)
     client.create_bucket(Bucket=bucket)
-    submit(page, bucket, "quota", {"Size": "1.5 KiB"})
+    submit(page, bucket, "quota", {"Size": "1.5 KiB", "Bytes per second": "1.5 MiB"})
     save(page)
     with pytest.raises(ClientError, match="QuotaExceeded"):
         client.put_object(Bucket=bucket, Key="large", Body=bytes(1537))
@@ -178,7 +178,7 @@ def test_operator_sets_a_quota_that_the_owner_can_only_see(page: Page, browsers:
 
     theirs = browsers.open(server, owner)
     theirs.goto(f"settings?bucket={bucket}&section=quota")
-    expect(theirs.get_by_text("At most 1.5 KiB.")).to_be_visible()
+    expect(theirs.get_by_text("At most 1.5 KiB and 1.5 MiB per second.")).to_be_visible()
     expect(theirs.get_by_role("button", name="Review change")).to_have_count(0)
 
 

@@ -37,7 +37,8 @@ BUCKET_SETTINGS = """CreateBucket DeleteBucket DeleteBucketChangeFeed DeleteBuck
     ListBucketIntelligentTieringConfigurations ListBucketInventoryConfigurations ListBucketMetricsConfigurations
     ListBuckets ListTagsForResource PutBucketAccelerateConfiguration PutBucketAcl PutBucketChangeFeed PutBucketCors
     PutBucketEncryption PutBucketOwnershipControls PutBucketRequestPayment PutBucketTagging PutBucketVersioning
-    PutBucketWebsite PutObjectLockConfiguration PutPublicAccessBlock TagResource UntagResource"""
+    PutBucketWebsite PutObjectLockConfiguration PutPublicAccessBlock TagResource UntagResource
+    DeleteBucketMetricsConfiguration PutBucketMetricsConfiguration"""
 OBJECT_SETTINGS = """DeleteObjectTagging GetObjectAcl GetObjectLegalHold GetObjectRetention GetObjectTagging
     PutObjectAcl PutObjectLegalHold PutObjectRetention PutObjectTagging RestoreObject"""
 

@@ -95,5 +95,21 @@ fn gateways_share_the_rate_of_a_bucket_before_and_after_an_election() {
     // From this rate on, gateways keep spare tokens.
     cluster.admin_stdout(&["bucket", "quota", "photos", "--requests-per-second", "50"]);
     check_rate(50);
+
+    // Two and a half seconds' worth of bytes, of which one passes at once. A rate per gateway would need a quarter second.
+    let put = |root: &Caller| {
+        let upload = Request::key("PUT", "photos", "a").body(vec![7; 2_500_000]);
+        root.send(upload).status
+    };
+    let rates = ["--requests-per-second=none", "--bytes-per-second=2MB"];
+    cluster.admin_stdout(&[&["bucket", "quota", "photos"][..], &rates].concat());
+    assert!(wait::until(TIMEOUT, || roots.iter().all(is_admitted)));
+    let start = Instant::now();
+    thread::scope(|scope| {
+        for root in &roots {
+            scope.spawn(move || assert_eq!(put(root), 200));
+        }
+    });
+    assert!(start.elapsed() >= Duration::from_millis(1400));
     cluster.finish(&[]);
 }

@@ -24,6 +24,7 @@ mod bucket_acl;
 mod bucket_cors;
 mod bucket_defaults;
 mod bucket_lifecycle;
+mod bucket_metrics;
 mod bucket_ownership_controls;
 mod bucket_policy;
 mod bucket_policy_status;

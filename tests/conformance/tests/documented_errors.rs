@@ -8,6 +8,7 @@ mod buckets;
 mod encryption;
 mod feeds;
 mod listings;
+mod metrics;
 mod objects;
 mod settings;
 mod unconfigured;

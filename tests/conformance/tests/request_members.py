@@ -38,7 +38,7 @@ EXEMPT = {
     "*.Token": "no token is needed to enable Object Lock",
     "*.UploadIdMarker": "needs a key marker: list_multipart_uploads.rs",
     "GetObjectAttributes.MaxParts": "a malformed value is ignored, as on AWS: object_attributes.rs",
-    "ListBucket*Configurations.ContinuationToken": "these lists are always empty",
+    "ListBucket*Configurations.ContinuationToken": "these lists have only one page",
     "RenameObject.ClientToken": "needs a second request: rename_object.rs",
     "RestoreObject.RestoreRequest.Description": "has no effect on AWS either",
 }
@@ -105,6 +105,7 @@ def documents():
         "PutBucketEncryption": [{"Rules": [encryption]}],
         "PutBucketLifecycleConfiguration": lifecycle_rules(),
         "PutBucketLogging": [{"LoggingEnabled": logging | {"TargetObjectKeyFormat": one}} for one in formats],
+        "PutBucketMetricsConfiguration": [{"Id": "id", "Filter": {"Prefix": "p"}}, {"Id": "id"}],
         "PutBucketNotificationConfiguration": [notification(*receiver) for receiver in receivers],
         "PutBucketOwnershipControls": [{"Rules": [{"ObjectOwnership": "BucketOwnerPreferred"}]}],
         "PutBucketPolicy": [json.dumps({"Version": "2012-10-17", "Statement": [denial]})],
@@ -188,6 +189,8 @@ class Trial:
         if self.name == "RenameObject":
             values["RenameSource"] = "source"
             s3.put_object(Bucket=BUCKET, Key="source")
+        if "Metrics" in self.name:
+            s3.put_bucket_metrics_configuration(Bucket=BUCKET, Id="id", MetricsConfiguration={"Id": "id"})
         if "Bucket" not in self.name:
             s3.put_object(**OBJECT, Body=b"content", **COLD)
         if re.search("Upload|Parts", self.name):
@@ -221,9 +224,8 @@ class Trial:
         return response, call("HeadObject", **OBJECT), call("GetObjectTagging", **OBJECT)
 
     def read_back(self, request):
-        stored = call(
-            "Get" + self.name.removeprefix("Put"), **{name: request[name] for name in OBJECT if name in request}
-        )
+        names = {name: request[name] for name in (*OBJECT, "Id") if name in request}
+        stored = call("Get" + self.name.removeprefix("Put"), **names)
         stored.pop("TransitionDefaultMinimumObjectSize", None)
         stored = stored.get(self.payload, stored)
         assert stored == request[self.payload], f"{self.name}: put {request[self.payload]}, read {stored}"

@@ -83,6 +83,7 @@ mod sts;
 mod test_controls;
 mod typed_files;
 mod typed_settings;
+mod usage_metrics;
 mod users;
 mod websites;
 mod wire;

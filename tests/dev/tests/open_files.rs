@@ -1,4 +1,4 @@
-//! Client connections never use up the file descriptors that the disks need.
+//! Client connections never use up the file descriptors that the disks need, nor do idle ones use up the slots.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, Server};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-use crate::fixture::{BUCKET, KIB, six_disks};
+use crate::fixture::{BUCKET, KIB, one_disk_server, six_disks};
 
 /// Timeout for a connection. It is longer than the kernel's delay before it retries a connection attempt.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -62,4 +62,27 @@ fn disk_stays_in_service_and_connections_wait_with_low_hard_limit() {
     let scratch = Scratch::new("hard-limit");
     let options = Options::new(&scratch, scratch.disks(1));
     assert_serves(options, "1024", 600);
+}
+
+#[test]
+fn idle_anonymous_connections_give_way_and_signed_ones_stay() {
+    let (_scratch, server) = one_disk_server("idle", &[("CAIRN_S3_MAX_CONNECTIONS", "10")]);
+    let root = server.root();
+    let list = root.sign(Request::new("GET", "/"));
+    let mut signed = Connection::connect(root.address);
+    signed.exchange(&list).ok();
+    // Some send nothing, some half a request, and some a request that is denied.
+    let unsigned = Request::new("GET", "/").host(&root.address.to_string()).head();
+    let mut idle = Vec::new();
+    for len in [0, 10, unsigned.len()].repeat(5) {
+        let mut connection = Connection::connect(root.address);
+        connection.send(&unsigned[..len]);
+        idle.push(connection);
+    }
+
+    // Without giving way, the others would keep their slots for 20 seconds.
+    let mut late = Connection::connect(root.address);
+    late.set_read_timeout(Duration::from_secs(12));
+    late.exchange(&list).ok();
+    signed.exchange(&list).ok();
 }

@@ -1,9 +1,9 @@
 //! Quotas of accounts and users span their buckets, and rates are charged to the right party.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cairn_dev_tests::caller::Caller;
-use cairn_dev_tests::connection::Response;
+use cairn_dev_tests::connection::{Connection, Response};
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, Server};
@@ -32,7 +32,7 @@ quota = "1KiB"
 [[bucket]]
 name = "one"
 owner = "app"
-quota = { requests_per_second = 900 }
+quota = { requests_per_second = 900, bytes_per_second = "5GiB/s" }
 "#;
 
 #[track_caller]
@@ -118,10 +118,9 @@ fn provisioned_quotas_hold_and_a_reset_frees_their_room() {
     let server = Server::start(&provisioned(&scratch, options, OWNERS));
     let expected = json!({"bytes": null, "objects": 7, "requests_per_second": 500});
     assert_eq!(admin(&server, "account quota acme")["quota"], expected);
-    assert_eq!(
-        admin(&server, "bucket quota one")["quota"]["requests_per_second"],
-        900
-    );
+    let quota = &admin(&server, "bucket quota one")["quota"];
+    assert_eq!(quota["requests_per_second"], 900);
+    assert_eq!(quota["bytes_per_second"], 5_u64 << 30);
     admin(&server, "account quota 000000000000 --objects 1");
     for key in ["before", "after"] {
         server.root().send(put("one", key, 1024)).ok();
@@ -156,6 +155,7 @@ fn default_account_has_a_quota_that_spares_standalone_users() {
         ("user quota nobody", "does not exist"),
         ("account quota app", "does not exist"),
         ("user quota app --requests-per-second 0", "from 1 to"),
+        ("user quota app --bytes-per-second 0", "a size above 0"),
     ] {
         let output = server.admin(&command.split(' ').collect::<Vec<_>>());
         assert!(
@@ -212,4 +212,78 @@ fn rates_limit_accounts_and_buckets_and_strangers_cannot_use_them_up() {
     }
     assert!(wait::until(TIMEOUT, || account.send(get()).status == 200));
     assert!(!server.log().contains("request failed"));
+}
+
+/// Returns the time that a successful request takes.
+#[track_caller]
+fn timed(send: impl FnOnce() -> Response) -> Duration {
+    let start = Instant::now();
+    send().ok();
+    start.elapsed()
+}
+
+#[test]
+fn byte_rate_of_a_bucket_slows_its_first_upload_and_its_downloads() {
+    let scratch = Scratch::new("byte-rate-bucket");
+    let server = Server::start(&Options::new(&scratch, scratch.disks(1)));
+    let root = server.root();
+    root.send(Request::new("PUT", "/one")).ok();
+    root.send(put("one", "small", 1)).ok();
+    let shown = server.admin(&["bucket", "quota", "one", "--bytes-per-second", "1MiB"]);
+    assert!(shown.stdout.contains("1.0 MiB/s"), "{}", shown.stdout);
+
+    // The first second's worth passes at once.
+    let upload = put("one", "a", 3 << 19);
+    assert!(timed(|| root.send(upload.clone())) > Duration::from_millis(400));
+    let start = Instant::now();
+    assert!(root.send(Request::key("GET", "one", "a")).body == upload.body);
+    assert!(start.elapsed() > Duration::from_millis(400));
+    let cleared = admin(&server, "bucket quota one --clear");
+    assert_eq!(cleared["quota"], json!({"bytes": null, "objects": null}));
+}
+
+#[test]
+fn byte_rate_of_an_account_covers_downloads_and_forms_but_not_other_callers() {
+    let scratch = Scratch::new("byte-rate-account");
+    let server = Server::start(&Options::new(&scratch, scratch.disks(1)));
+    let account = server.add_account("acme", ACCOUNT);
+    account.send(Request::new("PUT", "/one")).ok();
+    account.send(put("one", "a", 10_000_000)).ok();
+    admin(&server, "account quota acme --bytes-per-second 50kB");
+    let range = || Request::key("GET", "one", "a").header("range", "bytes=0-74999");
+    let is_slow = |time: Duration| time > Duration::from_millis(400);
+    assert!(wait::until(TIMEOUT, || is_slow(timed(|| account.send(range())))));
+
+    // At the account's rate, this would take minutes.
+    assert!(timed(|| server.root().send(Request::key("GET", "one", "a"))) < TIMEOUT);
+    // The gateway reads the first 64 KiB of a form before it has found the signer.
+    let mut form = account.upload_form("one", "b");
+    let text = String::from_utf8(form.body.to_vec()).unwrap();
+    form = form.body(text.replace("\r\n\r\ncontent\r\n", &format!("\r\n\r\n{}\r\n", "x".repeat(150_000))));
+    assert!(is_slow(timed(|| account.send_as_is(form))));
+    let cleared = admin(&server, "account quota acme --clear");
+    assert_eq!(cleared["quota"], json!({"bytes": null, "objects": null}));
+}
+
+#[test]
+fn long_queue_for_bytes_rejects_new_requests_but_no_revocation() {
+    let scratch = Scratch::new("byte-rate-queue");
+    let server = Server::start(&Options::new(&scratch, scratch.disks(1)));
+    let root = server.root();
+    root.send(Request::new("PUT", "/one")).ok();
+    root.send(put("one", "a", 10_000)).ok();
+    admin(&server, "bucket quota one --bytes-per-second 100");
+    let get = root.sign(Request::key("GET", "one", "a")).head();
+    let download = |_| {
+        let mut connection = Connection::connect(root.address);
+        connection.send(&get);
+        connection
+    };
+    let _downloads: Vec<_> = (0..400).map(download).collect();
+    let is_rejecting = || {
+        root.send(Request::new("HEAD", "/one"));
+        server.scrape().has_metric("cairn_http_throttled_requests_total")
+    };
+    assert!(wait::until(TIMEOUT, is_rejecting));
+    root.send(Request::new("DELETE", "/one").query("policy", "")).ok();
 }

@@ -4,6 +4,7 @@ mod alerts;
 mod backup;
 mod changes;
 mod config;
+mod customer_keys;
 mod edited_settings;
 mod grants;
 mod guards;

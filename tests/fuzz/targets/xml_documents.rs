@@ -19,6 +19,7 @@ use cairn_s3::xml::lifecycle::{parse_lifecycle, write_lifecycle};
 use cairn_s3::xml::lock::{
     parse_legal_hold, parse_object_lock, parse_retention, write_legal_hold, write_retention,
 };
+use cairn_s3::xml::metrics::{parse_metrics, write_metrics};
 use cairn_s3::xml::notification::{parse_notification, write_notification};
 use cairn_s3::xml::ownership_controls::{parse_ownership_controls, write_ownership_controls};
 use cairn_s3::xml::public_access_block::{parse_public_access_block, write_public_access_block};
@@ -69,7 +70,10 @@ fuzz_target!(|input: &[u8]| {
             };
             check_round_trip(document, read, write_tagging);
         }
-        13 => drop(parse_versioning(document)),
+        13 => {
+            drop(parse_versioning(document));
+            check_round_trip(document, parse_metrics, write_metrics);
+        }
         14 => check_round_trip(document, parse_encryption, write_encryption),
         15 => drop(parse_restore(document)),
         16 => check_lifecycle(document),

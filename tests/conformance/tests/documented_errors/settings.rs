@@ -26,6 +26,7 @@ pub(super) fn cases(bucket: &Bucket) -> Vec<ErrorCase> {
     cases.extend(policy_cases(bucket));
     cases.extend(missing_resource_cases());
     cases.extend(super::feeds::cases(bucket));
+    cases.extend(super::metrics::cases(bucket));
     cases.extend(super::unconfigured::cases(bucket));
     cases.extend(invalid_value_cases(bucket));
     cases

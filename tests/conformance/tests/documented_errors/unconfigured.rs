@@ -21,18 +21,17 @@ const MISSING: [(&str, &str, &str, &str); 2] = [
 ];
 
 /// Operation and sub-resource of configurations that are addressed by id.
-const BY_ID: [(&str, &str); 4] = [
+const BY_ID: [(&str, &str); 3] = [
     ("GetBucketAnalyticsConfiguration", "analytics"),
     (
         "GetBucketIntelligentTieringConfiguration",
         "intelligent-tiering",
     ),
     ("GetBucketInventoryConfiguration", "inventory"),
-    ("GetBucketMetricsConfiguration", "metrics"),
 ];
 
 /// Operation and sub-resource of configurations with a default.
-const WITH_DEFAULT: [(&str, &str); 6] = [
+const WITH_DEFAULT: [(&str, &str); 5] = [
     ("GetBucketAbac", "abac"),
     ("GetBucketDefaultStorageClass", "default-storage-class"),
     ("ListBucketAnalyticsConfigurations", "analytics"),
@@ -41,7 +40,6 @@ const WITH_DEFAULT: [(&str, &str); 6] = [
         "intelligent-tiering",
     ),
     ("ListBucketInventoryConfigurations", "inventory"),
-    ("ListBucketMetricsConfigurations", "metrics"),
 ];
 
 pub(super) fn cases(bucket: &Bucket) -> Vec<ErrorCase> {

@@ -6,11 +6,12 @@ use cairn_dev_tests::policy::{document, statement};
 use cairn_dev_tests::request::Request;
 
 /// Operations that set up a bucket's configurations, with their query parameters.
-const CONFIGURATIONS: [(&str, &str); 10] = [
+const CONFIGURATIONS: [(&str, &str); 11] = [
     ("PutBucketChangeFeed", "change-feed"),
     ("PutBucketCors", "cors"),
     ("PutBucketEncryption", "encryption"),
     ("PutBucketLifecycleConfiguration", "lifecycle"),
+    ("PutBucketMetricsConfiguration", "metrics"),
     ("PutBucketNotificationConfiguration", "notification"),
     ("PutBucketPolicy", "policy"),
     ("PutBucketReplication", "replication"),
@@ -27,6 +28,7 @@ PutBucketCors CORSConfiguration/CORSRule <AllowedMethod>GET</AllowedMethod><Allo
 PutBucketEncryption ServerSideEncryptionConfiguration/Rule <ApplyServerSideEncryptionByDefault><SSEAlgorithm>aws:kms</SSEAlgorithm></ApplyServerSideEncryptionByDefault><BucketKeyEnabled>{flag}</BucketKeyEnabled>
 PutBucketLifecycleConfiguration LifecycleConfiguration/Rule <ID>rule</ID><Filter/><Status>Disabled</Status><Expiration><Days>{number}</Days></Expiration>
 PutBucketLogging BucketLoggingStatus
+PutBucketMetricsConfiguration MetricsConfiguration <Id>2</Id><Filter><Prefix>{flag}</Prefix></Filter>
 PutBucketNotificationConfiguration NotificationConfiguration/QueueConfiguration <Id>{flag}</Id><Queue>arn:minio:sqs::unused:webhook</Queue><Event>s3:LifecycleTransition</Event>
 PutBucketOwnershipControls OwnershipControls/Rule/ObjectOwnership ObjectWriter
 PutBucketReplication ReplicationConfiguration/Rule <Prefix>{flag}</Prefix><Status>Disabled</Status><Destination><Bucket>arn:aws:s3:::far/copy</Bucket></Destination>
@@ -161,7 +163,10 @@ impl<'a> TestBucket<'a> {
             .query("partNumber", "1");
         self.part_etag = owner.send(part).ok().header("etag").unwrap().into();
         for (operation, parameter) in CONFIGURATIONS {
-            let request = self.request("PUT", "").query(parameter, "");
+            let mut request = self.request("PUT", "").query(parameter, "");
+            if parameter == "metrics" {
+                request = request.query("id", "2");
+            }
             owner
                 .send(with_body(request, self.body(operation, false)))
                 .ok();

@@ -149,9 +149,8 @@ impl Case {
     /// Whether the request reads a configuration that cannot be set and has no default.
     pub(super) fn reads_absent_configuration(&self) -> bool {
         let absent = ["?id", "?metadataConfiguration"];
-        self.selectors
-            .iter()
-            .any(|selector| absent.contains(selector))
+        let mut selectors = self.selectors.iter();
+        !self.operation.contains("Metrics") && selectors.any(|selector| absent.contains(selector))
     }
 
     pub(super) fn send(
