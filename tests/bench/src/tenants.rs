@@ -66,7 +66,10 @@ struct Rounds {
 }
 
 /// Starts a server, and returns reports for the GETs alone, beside the limited account, and beside the unlimited one.
-pub(crate) async fn perform(target: &TargetArgs, args: &TenantsArgs) -> Result<Vec<Report>, Failure> {
+pub(crate) async fn perform(
+    target: &TargetArgs,
+    args: &TenantsArgs,
+) -> Result<Vec<Report>, Failure> {
     let (_scratch, options) = options(target);
     let server = Server::try_start(&options).map_err(TargetError::Start)?;
     let tenants = Tenants::prepare(&server, target, args.seconds).await?;
@@ -109,7 +112,10 @@ impl Tenants {
         let quiet = configured(server.add_account("quiet", "111111111111").client(), target);
         let gets = Workload::new(&quiet, &create_bucket(&quiet).await?, Operation::Get, 4096);
         gets.fill(OBJECTS, 16).await?;
-        let greedy = configured(server.add_account("greedy", "222222222222").client(), target);
+        let greedy = configured(
+            server.add_account("greedy", "222222222222").client(),
+            target,
+        );
         let greedy_bucket = create_bucket(&greedy).await?;
         let listed = Workload::new(&greedy, &greedy_bucket, Operation::Put, 16);
         listed.fill(OBJECTS, 16).await?;
@@ -185,7 +191,10 @@ impl Rounds {
         let greedy = Report::new("greedy", GREEDY_CLIENTS, &self.greedy);
         let rejected = as_float(greedy.failed()) / greedy.seconds;
         report
-            .with_figure("greedy requests served per second", greedy.operations_per_second)
+            .with_figure(
+                "greedy requests served per second",
+                greedy.operations_per_second,
+            )
             .with_figure("greedy requests rejected per second", rejected)
             .with_figure("greedy MiB uploaded per second", greedy.mib_per_second)
     }
@@ -203,7 +212,9 @@ const fn closed_loop(clients: u32, duration: Duration) -> Plan {
 fn greedy_request(bucket: &str, index: u64, body: &Bytes) -> Request {
     let setting = |name| Request::new("PUT", format!("/{bucket}")).query(name, "");
     match index % 9 {
-        0 | 3 | 6 => Request::key("PUT", bucket, &format!("upload/{}", index % 64)).body(body.clone()),
+        0 | 3 | 6 => {
+            Request::key("PUT", bucket, &format!("upload/{}", index % 64)).body(body.clone())
+        }
         1 | 4 | 7 => Request::new("GET", format!("/{bucket}")).query("list-type", "2"),
         // The denial is for a misspelt action.
         2 => setting("policy").body(format!(
@@ -211,9 +222,11 @@ fn greedy_request(bucket: &str, index: u64, body: &Bytes) -> Request {
                 "Resource": "arn:aws:s3:::{bucket}/{index}"}}}}"#
         )),
         // These soon exceed the limit on configurations.
-        5 => setting("metrics").query("id", index.to_string()).body(format!(
-            "<MetricsConfiguration><Id>{index}</Id></MetricsConfiguration>"
-        )),
+        5 => setting("metrics")
+            .query("id", index.to_string())
+            .body(format!(
+                "<MetricsConfiguration><Id>{index}</Id></MetricsConfiguration>"
+            )),
         _ => setting("lifecycle").body("<LifecycleConfiguration><Rule>"),
     }
 }

@@ -13,7 +13,11 @@ fn configuration(id: &str, filter: Option<MetricsFilter>) -> MetricsConfiguratio
 async fn put(bucket: &Bucket, configuration: &MetricsConfiguration) -> Result<(), (u16, String)> {
     let put = bucket.client().put_bucket_metrics_configuration();
     let put = put.bucket(bucket.name()).id(configuration.id());
-    match put.metrics_configuration(configuration.clone()).send().await {
+    match put
+        .metrics_configuration(configuration.clone())
+        .send()
+        .await
+    {
         Ok(_) => Ok(()),
         failed => Err(refusal(failed)),
     }

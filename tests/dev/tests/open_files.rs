@@ -72,7 +72,9 @@ fn idle_anonymous_connections_give_way_and_signed_ones_stay() {
     let mut signed = Connection::connect(root.address);
     signed.exchange(&list).ok();
     // Some send nothing, some half a request, and some a request that is denied.
-    let unsigned = Request::new("GET", "/").host(&root.address.to_string()).head();
+    let unsigned = Request::new("GET", "/")
+        .host(&root.address.to_string())
+        .head();
     let mut idle = Vec::new();
     for len in [0, 10, unsigned.len()].repeat(5) {
         let mut connection = Connection::connect(root.address);

@@ -252,14 +252,19 @@ fn byte_rate_of_an_account_covers_downloads_and_forms_but_not_other_callers() {
     admin(&server, "account quota acme --bytes-per-second 50kB");
     let range = || Request::key("GET", "one", "a").header("range", "bytes=0-74999");
     let is_slow = |time: Duration| time > Duration::from_millis(400);
-    assert!(wait::until(TIMEOUT, || is_slow(timed(|| account.send(range())))));
+    assert!(wait::until(TIMEOUT, || is_slow(timed(
+        || account.send(range())
+    ))));
 
     // At the account's rate, this would take minutes.
     assert!(timed(|| server.root().send(Request::key("GET", "one", "a"))) < TIMEOUT);
     // The gateway reads the first 64 KiB of a form before it has found the signer.
     let mut form = account.upload_form("one", "b");
     let text = String::from_utf8(form.body.to_vec()).unwrap();
-    form = form.body(text.replace("\r\n\r\ncontent\r\n", &format!("\r\n\r\n{}\r\n", "x".repeat(150_000))));
+    form = form.body(text.replace(
+        "\r\n\r\ncontent\r\n",
+        &format!("\r\n\r\n{}\r\n", "x".repeat(150_000)),
+    ));
     assert!(is_slow(timed(|| account.send_as_is(form))));
     let cleared = admin(&server, "account quota acme --clear");
     assert_eq!(cleared["quota"], json!({"bytes": null, "objects": null}));
@@ -282,8 +287,11 @@ fn long_queue_for_bytes_rejects_new_requests_but_no_revocation() {
     let _downloads: Vec<_> = (0..400).map(download).collect();
     let is_rejecting = || {
         root.send(Request::new("HEAD", "/one"));
-        server.scrape().has_metric("cairn_http_throttled_requests_total")
+        server
+            .scrape()
+            .has_metric("cairn_http_throttled_requests_total")
     };
     assert!(wait::until(TIMEOUT, is_rejecting));
-    root.send(Request::new("DELETE", "/one").query("policy", "")).ok();
+    root.send(Request::new("DELETE", "/one").query("policy", ""))
+        .ok();
 }

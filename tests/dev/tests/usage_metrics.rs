@@ -29,7 +29,11 @@ fn assert_counts(server: &Server, kind: &str, labels: &[(&str, &str)], expected:
         .map(|(name, labels)| scrape.count(&format!("cairn_{kind}_{name}_total"), labels))
     };
     let expected = expected.map(|count| count as u64);
-    assert!(wait::until(TIMEOUT, || counts() == expected), "{:?}", counts());
+    assert!(
+        wait::until(TIMEOUT, || counts() == expected),
+        "{:?}",
+        counts()
+    );
 }
 
 #[track_caller]
@@ -39,7 +43,9 @@ fn assert_removed(server: &Server, kind: &str) {
 }
 
 fn configuration(method: &'static str, id: &str) -> Request {
-    Request::new(method, "/one").query("metrics", "").query("id", id)
+    Request::new(method, "/one")
+        .query("metrics", "")
+        .query("id", id)
 }
 
 fn configure(caller: &Caller, id: &str, filter: &str) {
@@ -72,7 +78,12 @@ fn configuration_counts_exactly_its_requests_until_it_is_deleted() {
     let listing = root.send(Request::new("GET", "/one")).body.len();
     let labels = |id| [("bucket", "one"), ("filter", id)];
     assert_counts(&server, "filter", &labels("logs"), [5, 3, 100_000, sent]);
-    assert_counts(&server, "filter", &labels("all"), [7, 3, 100_007, sent + listing]);
+    assert_counts(
+        &server,
+        "filter",
+        &labels("all"),
+        [7, 3, 100_007, sent + listing],
+    );
     for name in ["cairn_bucket_requests_total", "cairn_owner_requests_total"] {
         assert!(!server.scrape().has_metric(name), "{name}");
     }
@@ -96,11 +107,18 @@ fn setting_counts_all_buckets_and_owners_but_no_invented_names() {
     assert_counts(&server, "bucket", &[("bucket", "one")], [3, 1, 700, sent]);
     let sent = 700 + missing.body.len();
     assert_counts(&server, "owner", &[("owner", ACCOUNT)], [4, 1, 700, sent]);
-    let buckets = server.scrape().label_values("cairn_bucket_requests_total", "bucket");
+    let buckets = server
+        .scrape()
+        .label_values("cairn_bucket_requests_total", "bucket");
     assert_eq!(buckets, ["one"]);
 
     account.send(Request::key("DELETE", "one", "a")).ok();
     account.send(Request::new("DELETE", "/one")).ok();
     assert_removed(&server, "bucket");
-    assert!(server.scrape().count("cairn_owner_requests_total", &[("owner", ACCOUNT)]) >= 4);
+    assert!(
+        server
+            .scrape()
+            .count("cairn_owner_requests_total", &[("owner", ACCOUNT)])
+            >= 4
+    );
 }

@@ -12,7 +12,7 @@ mod rename;
 mod replication;
 mod stored;
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use cairn_engine::Engine;

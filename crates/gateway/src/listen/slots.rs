@@ -100,7 +100,7 @@ impl ConnectionSlots {
                 break;
             }
         }
-        pending().await
+        pending::<()>().await;
     }
 
     /// Waits for the signal of a pool in which the connection has a slot, and returns that pool.

@@ -164,7 +164,10 @@ impl RateLimiter {
     ) -> Option<Pace> {
         let of_owners = owners.filter_map(|owner| {
             let rate = self.quota_of(owner).bytes_per_second?;
-            Some(self.shared.byte_limit(Subject::Account(owner.clone()), rate))
+            Some(
+                self.shared
+                    .byte_limit(Subject::Account(owner.clone()), rate),
+            )
         });
         let of_bucket = bucket.and_then(|(bucket, quota)| {
             let rate = quota.bytes_per_second?;

@@ -27,9 +27,12 @@ impl Rejections {
     pub(super) fn delay(&self, now: Duration) -> Duration {
         let now_ms = millis(now);
         let burst_end_ms = now_ms + BURST_COUNT * SPACING_MS;
-        let extend = |end_ms: u64| (end_ms.max(now_ms) + SPACING_MS).min(burst_end_ms + DELAY_MS_MAX);
+        let extend =
+            |end_ms: u64| (end_ms.max(now_ms) + SPACING_MS).min(burst_end_ms + DELAY_MS_MAX);
         let (Ok(before) | Err(before)) =
-            (self.end_ms).fetch_update(Ordering::Relaxed, Ordering::Relaxed, |end_ms| Some(extend(end_ms)));
+            (self.end_ms).fetch_update(Ordering::Relaxed, Ordering::Relaxed, |end_ms| {
+                Some(extend(end_ms))
+            });
         Duration::from_millis(extend(before).saturating_sub(burst_end_ms))
     }
 }

@@ -190,8 +190,8 @@ impl Snapshot {
     }
 
     fn has_room(&self, owner: &CanonicalId) -> bool {
-        let owned = self.owners.partition_point(|other| other <= owner) - self.owners_before(owner);
-        self.subjects.len() < SUBJECTS_MAX && owned < OWNER_SUBJECTS_MAX
+        let taken = self.owners.partition_point(|other| other <= owner) - self.owners_before(owner);
+        self.subjects.len() < SUBJECTS_MAX && taken < OWNER_SUBJECTS_MAX
     }
 }
 

@@ -35,7 +35,8 @@ fn key_from_another_machine_needs_tls_unless_a_setting_allows_more() {
         let root = server.root();
         root.send(Request::new("PUT", format!("/{BUCKET}"))).ok();
         root.send(upload("192.0.2.7", "https")).ok();
-        root.send(upload("", "http").without("x-forwarded-for")).ok();
+        root.send(upload("", "http").without("x-forwarded-for"))
+            .ok();
         assert_eq!(root.send(upload("192.0.2.7", "http")).status, status);
     }
 }
