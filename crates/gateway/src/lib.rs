@@ -7,7 +7,8 @@
 //!
 //! Connections:
 //!
-//! - `listen` accepts connections up to a limit, closes those that stall, and shuts them down.
+//! - `listen` accepts connections up to a limit, closes those that stall or must make room, and
+//!   shuts them down.
 //! - `tls` performs the handshakes of HTTPS, and negotiates the protocol.
 //! - `lookahead` inspects the first bytes of a connection, before its protocol is known.
 //! - `http2` serves HTTP/2 connections, and limits their streams and windows.
@@ -25,12 +26,14 @@
 //! - `authorize` decides whether a caller may perform an operation. No other place does.
 //! - `rules` caches the parsed settings of buckets.
 //! - `recheck` authorizes long requests again, so that a revocation ends them.
-//! - `rate_limit` rejects requests beyond the rate of an account or a bucket.
+//! - `rate_limit` rejects requests beyond the rates of an account or a bucket, and slows transfers
+//!   down.
 //! - `cors` applies a bucket's CORS rules to requests from web pages.
 //! - `ops` has the handlers, in one file for each operation or group of similar operations.
 //! - `api_error` maps all errors to S3 error codes.
 //! - `request_log` collects the facts of a request for logs and traces.
 //! - `request_metrics` records the metrics and the log line of a request.
+//! - `usage_metrics` counts requests and bytes by bucket, owner and metrics configuration.
 //! - `write_observer` reports changes of objects, so that a restored or copied store detects its
 //!   use.
 //!
@@ -123,6 +126,7 @@ mod slow_reader;
 mod test_gateway;
 mod tls;
 mod upload_body;
+mod usage_metrics;
 mod website;
 mod write_observer;
 
@@ -169,6 +173,7 @@ use request_log::RequestLogs;
 use request_metrics::RequestSeries;
 pub use response_body::{ResponseBody, StreamError};
 pub use tls::{Certificate, Tls, TlsError};
+use usage_metrics::UsageMetrics;
 pub use website::Websites;
 pub use write_observer::WriteObserver;
 
@@ -182,6 +187,7 @@ const QUERY_BUDGET_BYTES: u64 = 32 * 1024 * 1024;
 
 /// Settings of a gateway.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct GatewayConfig {
     /// Mode and dialect of the server. A handler uses its request's value, which also has the client and
     /// the bucket's origin.
@@ -197,6 +203,10 @@ pub struct GatewayConfig {
     /// Whether `ListBuckets` includes the buckets that a caller may use.
     /// With `None`, it does so if the mode calls for it, and after an import from MinIO.
     pub lists_usable_buckets: Option<bool>,
+    /// Whether other machines may send the keys of SSE-C over plain HTTP.
+    pub allows_customer_keys_without_tls: bool,
+    /// Whether each bucket and each owner has counters of requests and bytes.
+    pub counts_all_usage: bool,
     /// Settings for verifying request signatures.
     pub signatures: Signatures,
     /// Time after which a request is aborted if its body makes no progress, or almost none.
@@ -290,8 +300,21 @@ impl Gateway {
         let addressing = Addressing::new(config.domains.iter().cloned())
             .with_dialect(config.compatibility.dialect());
         let limits = RateLimiter::new(engine.buckets().meta().clone(), metrics.clone());
+        let authorizer = Arc::new(Authorizer::new(
+            identities.service.clone(),
+            limits.clone(),
+            services.keys.clone(),
+        ));
+        let counts_all = config.counts_all_usage;
+        let usage = UsageMetrics::new(
+            counts_all,
+            Arc::clone(&authorizer),
+            engine.clone(),
+            &metrics,
+        );
         Self {
             logs: Arc::new(RequestLogs {
+                usage: Arc::new(usage),
                 access: AccessLogs::new(
                     AccessLogConfig::default(),
                     config.compatibility.dialect(),
@@ -303,11 +326,7 @@ impl Gateway {
                 recorder: Recorder::new(Arc::clone(&clock), Duration::MAX),
                 clock: Arc::clone(&clock),
             }),
-            authorizer: Arc::new(Authorizer::new(
-                identities.service.clone(),
-                limits.clone(),
-                services.keys.clone(),
-            )),
+            authorizer,
             limits,
             engine,
             identities,

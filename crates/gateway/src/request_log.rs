@@ -1,4 +1,4 @@
-//! Records requests for the access logs, the audit log and the recorder.
+//! Records requests for the access logs, the audit log, the recorder and the metrics of usage.
 //!
 //! Like a tracing span, the facts of a request are current while its future or its response body is polled. The
 //! steps of the request add to them through `note`. They are logged when the `Recording` is dropped, so a request
@@ -24,9 +24,11 @@ use http_body::Body;
 use crate::Gateway;
 use crate::authorize::BucketAccess;
 use crate::faults::Disconnect;
+use crate::listen::ConnectionUse;
 use crate::proxies::ConnectionSource;
 use crate::request_body::RequestBody;
 use crate::response_body::ResponseBody;
+use crate::usage_metrics::UsageMetrics;
 use facts::RequestFacts;
 pub(crate) use target::LogTarget;
 
@@ -39,6 +41,7 @@ pub(crate) struct RequestLogs {
     pub(crate) access: Arc<AccessLogs>,
     pub(crate) audit: AuditLog,
     pub(crate) recorder: Recorder,
+    pub(crate) usage: Arc<UsageMetrics>,
     pub(crate) clock: SharedClock,
 }
 
@@ -48,6 +51,8 @@ pub(crate) struct Recording {
     facts: Mutex<RequestFacts>,
     stopwatch: Stopwatch,
     registration: Registration,
+    /// Result of `ConnectionSource::begin_request`.
+    connection: Option<Arc<ConnectionUse>>,
 }
 
 impl Gateway {
@@ -68,6 +73,7 @@ impl Gateway {
             ),
             audit,
             recorder: Recorder::new(Arc::clone(&self.clock), slow_threshold),
+            usage: Arc::clone(&self.logs.usage),
             clock: Arc::clone(&self.clock),
         });
         self
@@ -137,6 +143,7 @@ impl Recording {
             facts: Mutex::new(facts),
             stopwatch: Stopwatch::start(Arc::clone(&logs.clock), started),
             registration: logs.recorder.begin(Weak::<Self>::clone(recording), started),
+            connection: source.begin_request(),
         })
     }
 
@@ -213,6 +220,10 @@ impl Drop for Recording {
             now,
             facts.usage(facts.user().as_deref()),
         );
+        facts.count_usage(&logs.usage);
+        if let Some(connection) = &self.connection {
+            connection.end_request(facts.identity.is_some(), facts.record.sent_bytes);
+        }
         let bucket = facts.logged_bucket();
         let source = facts.logged_copy_source();
         let is_recorded =

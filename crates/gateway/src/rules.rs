@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use cairn_import::{Job, Phase};
 use cairn_lifecycle::Configuration;
@@ -26,6 +27,7 @@ use cairn_s3::error::S3Error;
 use cairn_s3::notification;
 use cairn_s3::website::Website;
 use cairn_s3::xml::encryption::parse_encryption;
+use cairn_s3::xml::metrics::{MetricsConfiguration, parse_metrics_list};
 use cairn_s3::xml::notification::parse_notification;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;
 use cairn_s3::xml::public_access_block::parse_public_access_block;
@@ -66,10 +68,13 @@ pub(crate) struct BucketRules {
     pub(crate) replication: cairn_replication::Rules,
     pub(crate) website: Option<Website>,
     pub(crate) log: Option<Arc<BucketLog>>,
+    pub(crate) metrics: Vec<MetricsConfiguration>,
     /// Import whose source still decides about some keys.
     pub(crate) import: Option<Box<Job>>,
     /// Input of `BucketAccess::compatibility`.
     pub(crate) origin: BucketOrigin,
+    /// Monotonic time before which `BucketAccess::recent_quota` relies on these rules.
+    pub(crate) next_quota_query_ms: AtomicU64,
     policy: Option<Policy>,
 }
 
@@ -133,6 +138,8 @@ impl BucketRules {
                 .map_err(|error| ApiError::internal(error.to_string()))?,
             import: job.filter(|job| job.phase != Phase::Finished).map(Box::new),
             website: parsed(&settings, DocumentKind::Website, parse_website)?,
+            metrics: parsed(&settings, DocumentKind::Metrics, parse_metrics_list)?
+                .unwrap_or_default(),
             lifecycle: lifecycle(&settings)?,
             tags: parsed(&settings, DocumentKind::Tagging, parse_tagging)?.unwrap_or_default(),
             notifications: parsed(&settings, DocumentKind::Notification, parse_notification)?
@@ -140,6 +147,7 @@ impl BucketRules {
             replication: parsed(&settings, DocumentKind::Replication, parse_replication)?
                 .map(|rules| cairn_replication::Rules::new(&rules))
                 .unwrap_or_default(),
+            next_quota_query_ms: AtomicU64::new(0),
             account,
             acl: settings.acl.clone().unwrap_or_else(|| Acl::private(&owner)),
             owner,

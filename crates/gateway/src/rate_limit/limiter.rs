@@ -1,13 +1,14 @@
-//! Limits on the requests per second of accounts and buckets, for all gateways together.
+//! Limits on the requests and bytes per second of accounts and buckets, for all gateways together.
 //!
 //! The leader of the root group has a token bucket for each limit, and every admitted request uses one of its
 //! tokens. A gateway fetches tokens for the requests that are waiting, and a few more. Tokens never expire, so
-//! none is wasted, and the clocks of gateways do not matter.
+//! none is wasted, and the clocks of gateways do not matter. For the tokens of bytes, see `byte_limit`.
 //!
-//! Limits on bytes and objects are enforced by the metadata instead: see [`cairn_types::namespace::quota`].
+//! Limits on stored bytes and objects are enforced by the metadata instead: see [`cairn_types::namespace::quota`].
 
 use std::collections::BTreeMap;
-use std::num::NonZeroU32;
+use std::convert::Infallible;
+use std::num::{NonZeroU32, NonZeroU64};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,18 +25,22 @@ use cairn_types::settings::Quota;
 use quick_cache::sync::Cache;
 use tokio::sync::Mutex;
 
+use super::byte_limit::ByteLimit;
+use super::pace::Pace;
+use super::rejections::Rejections;
+
 /// Interval at which a gateway looks for changed quotas of accounts.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Time for which a request waits for the leader of the root group.
-const TOKEN_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const TOKEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Minimum time between a call that got too few tokens and the next call. It protects the leader from a flood.
 const EMPTY_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A gateway keeps at most the rate divided by this number as spare tokens. At a lower rate it keeps none, and each
 /// request costs a round trip to the leader.
-const SPARE_DIVISOR: u32 = 50;
+pub(super) const SPARE_DIVISOR: u32 = 50;
 
 /// Maximum number of limits for which a gateway keeps spare tokens.
 const LIMITS_MAX: usize = 10_000;
@@ -49,8 +54,8 @@ pub(crate) struct RateLimiter {
 /// Reason why a request is not admitted.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RateError {
-    /// No token is left.
-    #[error("the limit on requests per second is exceeded")]
+    /// No token for a request is left, or too many transfers wait for those of bytes.
+    #[error("the limit on requests or bytes per second is exceeded")]
     Exceeded,
     /// The leader of the root group does not reply.
     #[error("fetch tokens for a limit on requests per second")]
@@ -63,6 +68,8 @@ struct SharedLimiter {
     accounts: ArcSwap<OwnerQuotas>,
     /// Tokens by subject and rate. The lock is held during a call for more, so that requests share the call.
     tokens: Cache<(Subject, NonZeroU32), Arc<Mutex<Tokens>>>,
+    byte_limits: Cache<(Subject, NonZeroU64), Arc<ByteLimit>>,
+    rejections: Cache<Subject, Arc<Rejections>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -90,6 +97,8 @@ impl RateLimiter {
             metrics,
             accounts: ArcSwap::from_pointee(accounts),
             tokens: Cache::new(LIMITS_MAX),
+            byte_limits: Cache::new(LIMITS_MAX),
+            rejections: Cache::new(LIMITS_MAX),
         });
         Self { shared }
     }
@@ -125,10 +134,11 @@ impl RateLimiter {
     /// # Errors
     /// The request must be rejected.
     pub(crate) async fn charge_account(&self, owner: &CanonicalId) -> Result<(), RateError> {
-        match self.quota_of(owner).requests_per_second {
-            Some(rate) => Box::pin(self.shared.charge(Subject::Account(owner.clone()), rate)).await,
-            None => Ok(()),
+        let quota = self.quota_of(owner);
+        if !quota.limits_rate() {
+            return Ok(());
         }
+        Box::pin(self.shared.admit(Subject::Account(owner.clone()), quota)).await
     }
 
     /// Counts a request toward the rate in the quota of a bucket. Does not wait if there is no limit.
@@ -140,10 +150,31 @@ impl RateLimiter {
         bucket: BucketId,
         quota: Quota,
     ) -> Result<(), RateError> {
-        match quota.requests_per_second {
-            Some(rate) => Box::pin(self.shared.charge(Subject::Bucket(bucket), rate)).await,
-            None => Ok(()),
+        if !quota.limits_rate() {
+            return Ok(());
         }
+        Box::pin(self.shared.admit(Subject::Bucket(bucket), quota)).await
+    }
+
+    /// Returns the pace of a body that counts toward these owners and a bucket; `None` if none limits its bytes.
+    pub(super) fn pace<'a>(
+        &self,
+        owners: impl Iterator<Item = &'a CanonicalId>,
+        bucket: Option<(BucketId, Quota)>,
+    ) -> Option<Pace> {
+        let of_owners = owners.filter_map(|owner| {
+            let rate = self.quota_of(owner).bytes_per_second?;
+            Some(
+                self.shared
+                    .byte_limit(Subject::Account(owner.clone()), rate),
+            )
+        });
+        let of_bucket = bucket.and_then(|(bucket, quota)| {
+            let rate = quota.bytes_per_second?;
+            Some(self.shared.byte_limit(Subject::Bucket(bucket), rate))
+        });
+        let limits: Vec<_> = of_owners.chain(of_bucket).collect();
+        (!limits.is_empty()).then(|| Pace::new(limits))
     }
 }
 
@@ -164,7 +195,33 @@ impl SharedLimiter {
         Ok(())
     }
 
-    async fn charge(&self, subject: Subject, rate: NonZeroU32) -> Result<(), RateError> {
+    async fn admit(&self, subject: Subject, quota: Quota) -> Result<(), RateError> {
+        let is_overloaded = (quota.bytes_per_second)
+            .is_some_and(|rate| self.byte_limit(subject.clone(), rate).is_overloaded());
+        let is_admitted = match quota.requests_per_second {
+            _ if is_overloaded => false,
+            Some(rate) => self.take_token(subject.clone(), rate).await?,
+            None => true,
+        };
+        if is_admitted {
+            return Ok(());
+        }
+        let labels = [("limit", subject.kind())];
+        self.metrics
+            .counter("cairn_http_throttled_requests_total", &labels)
+            .inc();
+        let create = || Ok::<_, Infallible>(Arc::default());
+        let Ok(rejections) = self.rejections.get_or_insert_with(&subject, create);
+        let delay = rejections.delay(self.meta.clock().monotonic());
+        if !delay.is_zero() {
+            let _delayed = phases::wait(Phase::Client);
+            tokio::time::sleep(delay).await;
+        }
+        Err(RateError::Exceeded)
+    }
+
+    /// Takes the token for one request. Returns `false` if there is none.
+    async fn take_token(&self, subject: Subject, rate: NonZeroU32) -> Result<bool, RateError> {
         let clock = self.meta.clock();
         let deadline = clock.monotonic() + TOKEN_TIMEOUT;
         let key = (subject, rate);
@@ -186,14 +243,20 @@ impl SharedLimiter {
         }
         // Tokens of requests that were cancelled while they waited are dropped here.
         let Some(left) = tokens.count.min(wanted).checked_sub(1) else {
-            let labels = [("limit", key.0.kind())];
-            self.metrics
-                .counter("cairn_http_throttled_requests_total", &labels)
-                .inc();
-            return Err(RateError::Exceeded);
+            return Ok(false);
         };
         tokens.count = left;
-        Ok(())
+        Ok(true)
+    }
+
+    fn byte_limit(&self, subject: Subject, rate: NonZeroU64) -> Arc<ByteLimit> {
+        let key = (subject, rate);
+        let create = || {
+            let name = format!("bytes/{}", key.0.name());
+            Ok::<_, Infallible>(Arc::new(ByteLimit::new(self.meta.clone(), name, rate)))
+        };
+        let Ok(limit) = self.byte_limits.get_or_insert_with(&key, create);
+        limit
     }
 }
 
