@@ -195,7 +195,7 @@ backup: {}
 #  fullInterval: 1d
 #  retention: 3d
 #  verifyPeriod: 30d
-#  # Backup from which a new installation starts instead of empty: latest, or a number or time of `cairn restore --list`.
+#  # Backup from which a new installation starts instead of empty: latest, or a number or time of `cairn recover --list`.
 #  # It needs the old master key in masterKey.existingSecret. A store that exists ignores it, so it may stay.
 #  restorePoint: latest
 

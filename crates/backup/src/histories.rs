@@ -67,7 +67,7 @@ pub fn begin<'a>(
         tracing::info!(
             history = history.began_ms,
             cause = cause.name(),
-            "began a new history; the store is quiet until `cairn admin promote`"
+            "began a new history; the store is quiet until `cairn recover --real`"
         );
         Ok(())
     })

@@ -5,6 +5,7 @@
 //! - `cairn admin restore-metadata` replaces the metadata: `metadata`, with `disks`, `stopped_server`, `copies` and
 //!   `report`.
 //! - `cairn salvage` rebuilds damaged metadata from its own files: [`salvage`].
+//! - `cairn recover` chooses among these ways by their `preview`.
 //!
 //! All but the job work on the directories of a stopped store and block, so they need a runtime of their own.
 //! `cairn_meta` builds the databases.
@@ -17,6 +18,7 @@ mod marker;
 mod metadata;
 mod new_node;
 mod new_server;
+mod preview;
 mod report;
 pub mod salvage;
 mod source;
@@ -31,11 +33,12 @@ use cairn_runtime::SystemClock;
 use cairn_types::account::CanonicalId;
 
 pub use copies::ReadableCopies;
-pub use directories::{NewDirectories, check_complete};
+pub use directories::{NewDirectories, REPLACED_FOLDER, check_complete};
 pub use job::{OpenPlace, RestoreJob, last_restore};
 pub use metadata::{MetadataDraft, Outcome};
 pub use new_node::NodeContents;
 pub use new_server::ServerRestore;
+pub use preview::{DraftPreview, PointPreview, are_enough_disks};
 pub use report::Restored;
 pub use source::RestoreSource;
 pub use stopped_server::StoppedServer;

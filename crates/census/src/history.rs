@@ -252,11 +252,11 @@ impl PlaceObstacle {
             ),
             Self::Forked => format!(
                 "another copy of this store has used {location} since this one did, so one of them is a clone, or this \
-                 one was put back to an earlier state: run `cairn admin promote` on the real one, and stop the other"
+                 one was put back to an earlier state: run `cairn recover --real` on the real one, and stop the other"
             ),
             Self::TakenOver => format!(
                 "{} was promoted, as {location} shows, so this one may lack later uploads: stop this one, or, if it is \
-                 the real one, run `cairn admin promote` here",
+                 the real one, run `cairn recover --real` here",
                 place
                     .successor
                     .as_deref()
@@ -264,7 +264,7 @@ impl PlaceObstacle {
             ),
             Self::Noted => format!(
                 "another copy of this store was started with {location}, so nothing is deleted there: run \
-                 `cairn admin promote` on the real one, and stop the other"
+                 `cairn recover --real` on the real one, and stop the other"
             ),
         }
     }

@@ -18,7 +18,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 const PREFIX: &str = "full-restore/";
-const PLAN_RECORD: &str = "full-restore/plan";
+/// Name of the work record with the [`RestorePlan`].
+pub const PLAN_RECORD: &str = "full-restore/plan";
 const PROGRESS_RECORD: &str = "full-restore/progress";
 const END_RECORD: &str = "full-restore/end";
 

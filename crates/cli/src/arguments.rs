@@ -2,6 +2,7 @@
 
 mod controller;
 mod foreign;
+mod recover;
 pub(crate) mod released;
 mod setup;
 
@@ -21,6 +22,7 @@ use crate::{help, operator};
 
 pub use controller::ControllerArguments;
 pub(crate) use foreign::is_program_name;
+pub use recover::RecoverArguments;
 pub use setup::SetupArguments;
 
 /// Cairn, an S3-compatible distributed object store.
@@ -126,6 +128,17 @@ pub enum Command {
     Healthcheck(ConsoleArguments),
     /// Show and manage a running server or cluster.
     Admin(AdminArguments),
+    /// Bring a damaged or lost store back, with the smallest loss.
+    ///
+    /// Looks at the disks, the copies of the metadata and the backups, and shows what has happened, what it would do,
+    /// and what that loses. It asks before it changes anything, and keeps the files that it replaces. At the end, it
+    /// asks whether this is now the real store. After an interruption, repeat it.
+    ///
+    /// For the service, run it as root. For a server that you start yourself, run it as the same user, with the same
+    /// variables, directories and options as `cairn serve`. For a cluster, see `cairn-cluster recover`.
+    ///
+    /// Exits with 2 if something is left to do, or objects are unreadable.
+    Recover(Box<RecoverArguments>),
     /// Restore a backup onto a new server or a new cluster.
     ///
     /// The backup may be of either, and the machines and disks may differ from the original's. Run this as the user of
@@ -136,11 +149,13 @@ pub enum Command {
     ///
     /// For a cluster, run this on one stopped metadata node with its configuration. That restores the metadata. Then
     /// start all processes: they restore the objects, which `cairn admin restore --wait` follows.
+    #[command(hide = true)]
     Restore(FullRestoreArguments),
     /// Rebuild damaged metadata that no other copy can replace.
     ///
     /// Stop the server first. The original files are kept. If changes would be lost, the command reports how
     /// many and changes nothing.
+    #[command(hide = true)]
     Salvage(SalvageArguments),
     /// Print a script that completes `cairn` commands in a shell.
     ///
@@ -181,7 +196,7 @@ pub struct DevArguments {
 }
 
 /// Arguments of `cairn serve`.
-#[derive(Debug, Default, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub struct ServerArguments {
     /// Data directories, one per disk, created if missing [default for `dev`: cairn-data]. Their number selects the
     /// erasure profile (data+parity): 1 directory → 1+0, 2 → 1+1, 3 → 2+1, 4-5 → 2+2, 6-11 → 4+2, 12 and more
@@ -223,12 +238,15 @@ pub struct ServerArguments {
     #[arg(long, value_name = "FILE")]
     pub master_key_file: Option<PathBuf>,
     /// Give up the missing disks, and use empty directories in their place. Give this for one start only.
-    #[arg(long)]
+    #[arg(long, hide = true)]
     pub replace_lost: bool,
     /// Start with half of the disks although they may lack changes, and give up those changes. If the
     /// directories hold two histories, DIR names the one to keep. Give this for one start only.
-    #[arg(long, value_name = "DIR", num_args = 0..=1, require_equals = true)]
+    #[arg(long, value_name = "DIR", num_args = 0..=1, require_equals = true, hide = true)]
     pub accept_outdated: Option<Vec<PathBuf>>,
+    /// Accept no clients, and stop at the end of standard input. `cairn recover` starts the server in this way.
+    #[arg(long, hide = true)]
+    pub for_recovery: bool,
     /// Prepare the store for a cluster, and exit: move the metadata into this directory, and print the
     /// settings of the first metadata node and the first storage node.
     #[arg(long, value_name = "DIR", requires = "node_name")]
@@ -398,11 +416,13 @@ pub(crate) enum AdminCommand {
     /// its server and with its configuration (--config). Files in its directory are kept. The other metadata nodes
     /// then start with empty directories. Changes that the backup or this node's copy lacks are lost.
     /// For a single server, stop it, and use --from-disks.
+    #[command(hide = true)]
     RestoreMetadata(RestoreArguments),
     /// Show how far `cairn restore` has come with the objects of a cluster.
     ///
     /// Exits with 2 while the restore has not ended, and if the backup has lacked objects. For single buckets or files,
     /// see `cairn admin backup restore`.
+    #[command(hide = true)]
     Restore(WaitArguments),
     /// Declare a restored or copied store to be the real one.
     ///
@@ -410,6 +430,7 @@ pub(crate) enum AdminCommand {
     /// rules expire and move nothing, it aborts no uploads, and it holds back replication, events, imports, changes of
     /// cold tiers and backups to other places. This command lets all of that resume, and takes the cold tiers over from
     /// any other copy. Never run it on a trial whose original is in use.
+    #[command(hide = true)]
     Promote {
         /// Only show what would resume.
         #[arg(long)]
@@ -527,7 +548,7 @@ pub(crate) enum AdminCommand {
     /// Switch the removal of unused data on or off.
     ///
     /// The collector removes data on the disks that belongs to no object. A restore of the metadata switches it
-    /// off. Switching it on after such a restore also promotes the store: see `cairn admin promote --help`.
+    /// off. Switching it on after such a restore also declares the store to be the real one.
     Collector {
         #[arg(value_enum, default_value = "status")]
         action: operator::collector::CollectorAction,

@@ -28,8 +28,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Access", &["access-key", "explain", "iam", "account", "provision", "rotate"]),
     ("Objects", &["key", "storage-class", "convert", "events", "replication", "import", "rewind"]),
     ("Checks and recovery", &[
-        "alerts", "repair", "scrub", "census", "fsck", "what-if", "backup", "accept-place", "restore",
-        "restore-metadata", "promote", "collector", "clock",
+        "alerts", "repair", "scrub", "census", "fsck", "what-if", "backup", "accept-place", "collector", "clock",
     ]),
     ("Clusters", &["node", "rebalance", "ca", "metadata-group", "placement-group"]),
     ("Test servers", &["reset", "faults"]),

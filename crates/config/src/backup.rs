@@ -126,6 +126,12 @@ impl BackupSection {
         self.url.clear();
     }
 
+    /// Replaces the configured secret key by one from the command line.
+    pub fn set_secret_key(&mut self, key: String) {
+        self.secret_key = SecretText::new(key);
+        self.secret_key_file.clear();
+    }
+
     /// Parses `place`; `None` if that is empty.
     ///
     /// # Errors

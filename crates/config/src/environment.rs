@@ -93,6 +93,11 @@ impl Environment {
         )
     }
 
+    /// Returns the full name and the value of each variable.
+    pub fn pairs(&self) -> &[(String, String)] {
+        &self.0
+    }
+
     /// Returns this environment with the variables of a file, which take precedence. Blocks.
     ///
     /// # Errors

@@ -125,8 +125,8 @@ pub enum BackupError {
     },
     /// The metadata was put back to an earlier state without a restore.
     #[error(
-        "the backup has changes that the metadata has lost: restore it with `cairn admin restore-metadata \
-         --from-disks`, or discard it with `cairn admin backup now`"
+        "the backup has changes that the metadata has lost: restore it with `cairn recover`, \
+         or discard it with `cairn admin backup now`"
     )]
     Diverged,
     /// The place has no complete snapshot, or those of several clusters.

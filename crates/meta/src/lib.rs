@@ -60,6 +60,7 @@
 //! - `recovery` distinguishes the effects of a power cut from damage, when the database is opened.
 //! - `damage` records damage, and moves the files of a damaged node aside.
 //! - `salvage` rebuilds a damaged node from its own files.
+//! - `survey` describes the files of a stopped node, for the choice among several copies.
 //!
 //! The cluster:
 //!
@@ -110,6 +111,7 @@ mod space;
 mod spacing;
 mod starter;
 mod state;
+mod survey;
 mod upgrade;
 mod watermark;
 
@@ -136,6 +138,7 @@ pub use service::{
     ReplicationServer, ReportServer, ReportService, bootstrap,
 };
 pub use space::space_to_leave_free;
+pub use survey::ReplicaSurvey;
 
 #[cfg(test)]
 mod tests;

@@ -385,7 +385,7 @@ impl Node {
         } else if !group.tables().database().set_damaged() {
             damage::record(&self.parts.dir, &reason);
             let dir = self.parts.dir.display();
-            tracing::error!(%dir, reason, "the metadata is damaged and no other copy can take over: requests for the damaged rows fail; keep the directory and see `cairn salvage --help`");
+            tracing::error!(%dir, reason, "the metadata is damaged and no other copy can take over: requests for the damaged rows fail; keep the directory and see `cairn recover --help`");
         }
     }
 

@@ -203,7 +203,7 @@ impl Restore {
         let groups = open_tables(draft.draft_dir(), cluster.data_groups, Resources::default())?;
         let mut report = adapt(&groups, draft.draft_dir(), cluster.id, target)?;
         let salvaged = draft.report();
-        if salvaged.is_loss_unknown || salvaged.lost_changes > 0 {
+        if salvaged.has_lost_changes() {
             let loss = "the replica is damaged, so that its newest changes cannot be read";
             report.losses.push(loss.to_owned());
         }
@@ -267,10 +267,7 @@ fn adapt(
     target: &RestoreTarget,
 ) -> io::Result<RestoreReport> {
     let (root, data) = groups.split_first().expect("every node has the root group");
-    let mut until = Timestamp::default();
-    for tables in groups {
-        until = until.max(cairn_catalog::group_clock(&tables.latest()).map_err(io::Error::other)?);
-    }
+    let until = newest_change(groups)?;
     let former = Timestamp::from_millis(history_ms(root)?);
     let now = target.now.max(until).max(former).plus_millis(1);
     let node = MetaNode {
@@ -313,7 +310,16 @@ fn adapt(
     })
 }
 
-fn read_topology(root: &Tables) -> io::Result<Topology> {
+/// Returns the time of the newest change in any group.
+pub(crate) fn newest_change(groups: &[Arc<Tables>]) -> io::Result<Timestamp> {
+    let mut until = Timestamp::default();
+    for tables in groups {
+        until = until.max(cairn_catalog::group_clock(&tables.latest()).map_err(io::Error::other)?);
+    }
+    Ok(until)
+}
+
+pub(crate) fn read_topology(root: &Tables) -> io::Result<Topology> {
     let query = Query::Root(RootQuery::Topology {
         known: Epoch::new(0),
     });

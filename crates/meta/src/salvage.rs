@@ -6,6 +6,7 @@
 pub(crate) mod bit_repair;
 mod group;
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -25,6 +26,12 @@ use crate::{damage, restore, watermark};
 /// Subdirectory of the draft.
 const DRAFT: &str = "salvage";
 
+/// File in a draft whose installation has begun.
+const INSTALLING_FILE: &str = "INSTALLING";
+
+/// Files of a node, in the order of their installation. The label is last, so a node with a label is complete.
+const INSTALLED_NAMES: [&str; 3] = ["db", watermark::FILE, label::FILE];
+
 /// Rebuilt node that is not in use yet. Dropping this value before `install` removes the draft.
 #[derive(Debug)]
 pub struct Salvage {
@@ -43,7 +50,7 @@ pub(crate) struct Scratch {
 }
 
 /// Differences between a rebuilt node and the node before the damage.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct SalvageReport {
     /// File and offset of each flipped bit that was corrected.
     pub corrected_bits: Vec<(PathBuf, usize)>,
@@ -55,14 +62,35 @@ pub struct SalvageReport {
     pub remaining_damage: Vec<String>,
     /// Whether the node had other voters. The rebuilt node is the only voter.
     pub had_other_voters: bool,
+    /// Voters that the root group had.
+    pub voters: BTreeSet<NodeId>,
+    /// Whether damaged tables were rebuilt from the log.
+    pub has_rebuilt_tables: bool,
+}
+
+impl SalvageReport {
+    /// Whether the node lacks changes that it once had.
+    pub const fn has_lost_changes(&self) -> bool {
+        self.is_loss_unknown || self.lost_changes > 0
+    }
+
+    /// Whether the database had any damage, even such that is mended.
+    pub(crate) const fn has_found_damage(&self) -> bool {
+        self.has_lost_changes()
+            || self.has_rebuilt_tables
+            || !self.corrected_bits.is_empty()
+            || !self.remaining_damage.is_empty()
+    }
 }
 
 impl Salvage {
-    /// Rebuilds the node in `dir` as a draft. Blocks while it reads all of the node's data.
+    /// Rebuilds the node in `dir` as a draft. First completes an installation that was interrupted. Blocks while it
+    /// reads all of the node's data.
     ///
     /// # Errors
     /// When the node runs, a file cannot be accessed, or the damage keeps the database from opening.
     pub fn prepare(dir: &Path) -> io::Result<Self> {
+        complete_installation(dir)?;
         if !dir.join("db").join("CURRENT").try_exists()? {
             return Err(io::Error::other("the directory has no file db/CURRENT"));
         }
@@ -115,9 +143,10 @@ impl Salvage {
     /// When a file cannot be moved.
     pub fn install(mut self) -> io::Result<PathBuf> {
         self.draft.is_kept = true;
+        File::create(self.draft_dir().join(INSTALLING_FILE))?;
+        File::open(self.draft_dir())?.sync_all()?;
         let aside = damage::set_aside(&self.dir)?;
-        let names = ["db", watermark::FILE, label::FILE];
-        damage::move_files(&self.dir.join(DRAFT), &self.dir, &names)?;
+        damage::move_files(self.draft_dir(), &self.dir, &INSTALLED_NAMES)?;
         self.draft.is_kept = false;
         if let Some(reason) = self.report.remaining_damage.first() {
             damage::record(&self.dir, reason);
@@ -220,6 +249,19 @@ impl Drop for Scratch {
             let _ = fs::remove_dir_all(&self.path);
         }
     }
+}
+
+/// Moves the rest of a draft into place, if an interrupted `Salvage::install` has left the node without a label. The
+/// draft may be all that is left of the newest changes. Blocks.
+fn complete_installation(dir: &Path) -> io::Result<()> {
+    let draft = dir.join(DRAFT);
+    if !draft.join(INSTALLING_FILE).try_exists()? || dir.join(label::FILE).try_exists()? {
+        return Ok(());
+    }
+    if draft.join("db").try_exists()? && dir.join("db").try_exists()? {
+        damage::set_aside(dir)?;
+    }
+    damage::move_files(&draft, dir, &INSTALLED_NAMES)
 }
 
 /// Reconstructs a lost label from the root group's tables. Fails unless the group has exactly one member,

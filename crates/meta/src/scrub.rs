@@ -286,7 +286,7 @@ async fn report_damage(node: &Node, database: &Database, reason: String) {
         node.failure().report(reason);
     } else {
         let dir = node.dir().display();
-        tracing::error!(%dir, reason, "the metadata is damaged and too few other copies are available to replace it: start the other metadata nodes, then restart this one; without other copies, see `cairn salvage --help`");
+        tracing::error!(%dir, reason, "the metadata is damaged and too few other copies are available to replace it: start the other metadata nodes, then restart this one; without other copies, see `cairn recover --help`");
     }
 }
 

@@ -30,7 +30,7 @@ use cairn_cli::arguments::{Arguments, Command};
 use cairn_cli::manual;
 use cairn_cli::operator::{self, ServerCommands};
 use cairn_config::Role;
-use cairn_single_server::{service, start, test_controls};
+use cairn_single_server::{recover, service, start, test_controls};
 use cairn_startup::system::umask;
 
 pub use roles::RoleSetup;
@@ -56,6 +56,7 @@ pub fn run(commit: Option<&str>) -> ExitCode {
             | Command::Gateway(_)
             | Command::Meta(_)
             | Command::Storage(_)
+            | Command::Recover(_)
             | Command::Salvage(_)
             | Command::Restore(_)
     ) {
@@ -68,6 +69,10 @@ pub fn run(commit: Option<&str>) -> ExitCode {
         Command::Meta(role) => exit(roles::run(Role::Meta, role.config.as_deref())),
         Command::Storage(role) => exit(roles::run(Role::Storage, role.config.as_deref())),
         Command::Controller(arguments) => exit(controller::run(arguments)),
+        Command::Recover(arguments) => {
+            let recovered = recover::run(arguments);
+            exit_with(recovered.unwrap_or_else(|error| print_error(&error, arguments.json)))
+        }
         Command::Salvage(salvage) => exit(restore::salvage(salvage)),
         Command::Restore(arguments) => exit(restore::everything(arguments)),
         Command::Setup(setup) => service::set_up(setup).map(|()| ExitCode::SUCCESS),
@@ -81,13 +86,13 @@ pub fn run(commit: Option<&str>) -> ExitCode {
     done.unwrap_or_else(|error| ExitCode::from(print_error(&error, is_json)))
 }
 
+fn exit(served: Result<()>) -> ! {
+    exit_with(served.map_or_else(|error| print_error(&error, false), |()| 0))
+}
+
 /// Exits without running the destructors of C++ statics. If a disk is very slow, a thread may still be in
 /// RocksDB at this point. RocksDB would abort the process if its statics were destroyed then.
-fn exit(served: Result<()>) -> ! {
-    let code = match served {
-        Ok(()) => 0,
-        Err(error) => print_error(&error, false),
-    };
+fn exit_with(code: u8) -> ! {
     // A failure to write to stdout cannot be reported any more.
     let _ = std::io::stdout().flush();
     signal_hook::low_level::exit(i32::from(code))

@@ -29,4 +29,5 @@ mod view;
 pub use change::{Change, ChangeOutcome, Trial};
 pub use keeper::{Keeper, KeeperParts, ProcessKind, RunningParts};
 pub use report::{PinLocation, SettingRow, SettingsReport, Source};
+pub use storage::{RECORD, stored_text};
 pub use view::{NodeViews, PinView, SettingsView};

@@ -10,7 +10,14 @@ use cairn_keys::Keys;
 
 use crate::record::Record;
 
-const RECORD: &str = "settings";
+/// Name of the work record with the settings.
+pub const RECORD: &str = "settings";
+
+/// Returns the value of a setting in the content of the work record [`RECORD`]; `None` for a secret.
+pub fn stored_text(content: &[u8], name: &str) -> Option<String> {
+    let mut record: Record = serde_json::from_slice(content).ok()?;
+    record.entries.remove(name)?.text
+}
 
 /// Access to the stored record.
 pub(crate) struct RecordStorage {

@@ -216,7 +216,9 @@ impl Roles {
         self.supervisor
             .replicas
             .keep_backup(clients, secrets.ring(), tasks);
-        self.supervisor.directories.roster.has_own_keys |= !secrets.root.primary.is_well_known();
+        let directories = &mut self.supervisor.directories;
+        directories.roster.has_own_keys |=
+            !secrets.root.primary.is_well_known() && !directories.has_temporary_keys;
         Box::pin(self.supervisor.run_round(secrets)).await?;
         SINGLE_SERVER.start_monitor(admin.monitor.clone(), clients, secrets, tasks);
         Ok(())

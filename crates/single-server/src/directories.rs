@@ -39,6 +39,7 @@ use rustix::io::Errno;
 use discovery::Contents;
 pub(crate) use discovery::other_store;
 use histories::Histories;
+pub(crate) use histories::HistorySide;
 pub use histories::check_one_history;
 pub(crate) use merging::check_apart_from_stores;
 use records::Copies;
@@ -65,6 +66,8 @@ pub(crate) struct Directories {
     pub(crate) memory: Option<Memory>,
     /// Whether the server runs with `--accept-outdated`.
     pub(crate) accepts_outdated: bool,
+    /// Whether the root keys are valid only for this start, as they are for that of `cairn recover`.
+    pub(crate) has_temporary_keys: bool,
     /// Directory that is to hold the only replica, if the server runs with `--hand-over`.
     pub(crate) hand_over: Option<PathBuf>,
     /// All directories, the configured ones first.
@@ -119,7 +122,7 @@ impl Directories {
             let missing = missing.map(|missing| format!("or restore {missing}"));
             bail!(
                 "{} holds a disk of a store, but none of the directories holds its metadata: add {}. If the \
-                 metadata is lost, run `cairn admin restore-metadata --from-disks` with all directories",
+                 metadata is lost, run `cairn recover`",
                 disk.parent().unwrap_or(disk).display(),
                 missing
                     .as_deref()
@@ -153,18 +156,7 @@ impl Directories {
     pub(crate) fn discover_keeping(config: &Config, kept: Option<&Path>) -> Result<Self> {
         let state = config.state_directory();
         let replaces_lost = config.storage.replace_lost;
-        let mut found = Contents::of_configured(config)?;
-        if let Some(state) = state.as_ref().filter(|_| config.mode().relies_on_witness()) {
-            let added = discovery::add_from_witness(&mut found, state);
-            added.or_else(|refusal| if replaces_lost { Ok(()) } else { Err(refusal) })?;
-        }
-        let all = found.iter().map(|one| &one.directory);
-        if all.clone().all(|one| one.presence == Presence::Missing) {
-            for directory in all {
-                check_apart_from_stores(&directory.path)?;
-            }
-        }
-        discovery::add_unconfigured(&mut found, state.as_deref());
+        let mut found = read_all(config, replaces_lost)?;
         let mut roster = Histories::among(&found, state.as_deref()).choose(kept)?;
         discovery::keep_out_other_histories(&mut found, &roster);
         let copies = Copies::new(config, &mut roster, &found);
@@ -194,6 +186,12 @@ impl Directories {
     /// Whether the directories hold no store yet.
     pub(crate) fn are_new(&self) -> bool {
         self.cluster.is_none() && !self.has_disks
+    }
+
+    /// Returns the present directories, except for those whose history an operator has given up. Blocks.
+    pub(crate) fn of_own_history(&self) -> impl Iterator<Item = &Directory> {
+        let listed = self.roster.directories.iter();
+        listed.filter(|one| one.is_present() && !histories::is_given_up(&one.path, &self.roster))
     }
 
     /// Returns the directories that the server uses or waits for.
@@ -335,6 +333,41 @@ impl Directories {
     }
 }
 
+/// Reads the configured directories, and those that were added to their server. Blocks.
+///
+/// # Errors
+/// When a directory cannot be used. Unless the directories `may_be_empty`, also when a known store is not found.
+fn read_all(config: &Config, may_be_empty: bool) -> Result<Vec<Contents>> {
+    let state = config.state_directory();
+    let mut found = Contents::of_configured(config)?;
+    if let Some(state) = state.as_ref().filter(|_| config.mode().relies_on_witness()) {
+        let added = discovery::add_from_witness(&mut found, state);
+        added.or_else(|refusal| if may_be_empty { Ok(()) } else { Err(refusal) })?;
+    }
+    let all = found.iter().map(|one| &one.directory);
+    if all.clone().all(|one| one.presence == Presence::Missing) {
+        for directory in all {
+            check_apart_from_stores(&directory.path)?;
+        }
+    }
+    discovery::add_unconfigured(&mut found, state.as_deref());
+    Ok(found)
+}
+
+/// Returns the histories of the store in the directories of a configuration; `None` if they hold nothing of a store.
+/// Changes nothing. Blocks.
+pub(crate) fn find_histories(config: &Config) -> Result<Option<Vec<HistorySide>>> {
+    let found = read_all(config, true)?;
+    let is_missing = |contents: &Contents| contents.directory.presence == Presence::Missing;
+    let histories = Histories::among(&found, config.state_directory().as_deref());
+    Ok((!found.iter().all(is_missing)).then(|| histories.describe()))
+}
+
+/// Whether an entry of a directory with this name is part of a store. Master keys are not: they outlive a restore.
+pub(crate) fn is_of_store(name: &str) -> bool {
+    matches!(name, DISK | "meta" | roster::FILE) || name.starts_with("meta.damaged-")
+}
+
 /// Returns the directories that a configuration names, with those that were added to its server. Those in use come
 /// first. Changes nothing. Blocks.
 pub fn with_added(config: &Config) -> Vec<PathBuf> {
@@ -373,6 +406,6 @@ fn is_empty_directory(path: &Path) -> bool {
 }
 
 /// Whether a path is a directory with at least one entry.
-fn has_entries(path: &Path) -> bool {
+pub(crate) fn has_entries(path: &Path) -> bool {
     fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some())
 }

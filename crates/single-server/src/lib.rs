@@ -14,10 +14,12 @@
 //!   The faults take effect in `cairn_gateway::faults`.
 //! - `restore` starts a server to fill it from a backup, for `cairn restore` and
 //!   `backup.restore_point`.
+//! - `recover` is `cairn recover`, which finds out what has happened to a store, and brings it back.
 //! - `service` is `cairn setup`, which installs the server as a service of systemd.
 
 mod composition;
 pub mod directories;
+pub mod recover;
 pub mod replicas;
 pub mod restore;
 pub mod service;

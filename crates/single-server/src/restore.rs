@@ -1,6 +1,7 @@
 //! Restore of a single server, by `cairn restore` or by `backup.restore_point`: starts the roles of the new server,
 //! without a gateway and workers, while `cairn-backup` fills it.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -54,7 +55,7 @@ pub fn run(
             restore::print_list(&points::list(&source.store, &source.keys).await?);
             return Ok(());
         }
-        let missing = into_directories(&config, &secrets, &source, Tasks::new()).await?;
+        let missing = into_directories(&config, &[], &secrets, &source, Tasks::new()).await?;
         source.show_steps_for_server(missing)
     }));
     runtime.shutdown_timeout(shutdown::EXIT_TIMEOUT);
@@ -82,7 +83,7 @@ pub(crate) async fn instead_of_new_store(
         let source = restore::source(config, secrets.ring(), Some(point), restore::log)?;
         cairn_startup::system::open_files::raise();
         let config = for_restore(config.clone())?;
-        into_directories(&config, secrets, &source, tasks.child()).await
+        into_directories(&config, &[], secrets, &source, tasks.child()).await
     };
     let missing_blobs = Box::pin(restoring)
         .await
@@ -96,13 +97,13 @@ pub(crate) async fn instead_of_new_store(
     Ok(())
 }
 
-fn for_restore(mut config: Config) -> Result<Config> {
+pub(crate) fn for_restore(mut config: Config) -> Result<Config> {
     config.set_mode(Mode::Restore)?;
     config.backup.on_disks = false;
     Ok(config)
 }
 
-fn new_directories(config: &Config) -> NewDirectories {
+pub(crate) fn new_directories(config: &Config) -> NewDirectories {
     NewDirectories {
         metadata: config.serve.meta_directories.clone(),
         data: config.data_directories().to_vec(),
@@ -110,8 +111,11 @@ fn new_directories(config: &Config) -> NewDirectories {
 }
 
 /// Restores a point, or continues its restore. Returns the number of blobs that the backup lacks.
-async fn into_directories(
+///
+/// `added` has those directories of `config` that the server is to find by itself, because its settings lack them.
+pub(crate) async fn into_directories(
     config: &Config,
+    added: &[PathBuf],
     secrets: &Secrets,
     source: &RestoreSource,
     tasks: Tasks,
@@ -129,6 +133,9 @@ async fn into_directories(
         // The original may run on this machine.
         prepared.forgo_witness();
         prepared.roster.has_own_keys = true;
+        for directory in &mut prepared.roster.directories {
+            directory.is_added |= added.contains(&directory.path);
+        }
         let mut roles = Box::pin(Roles::start(config, prepared, secrets, &context)).await?;
         let filled = Box::pin(fill(&mut roles, config, secrets, source.show)).await;
         roles.stop().await;

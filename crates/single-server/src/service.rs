@@ -3,12 +3,12 @@
 //! `plan` makes all checks before anything is changed. Then the service is stopped if its files change, the
 //! directories and files are written, and the service starts. After an interruption, the same command goes on.
 
-mod admin;
-mod checks;
+pub(crate) mod admin;
+pub(crate) mod checks;
 mod plan;
 mod retention;
-mod settings;
-mod system;
+pub(crate) mod settings;
+pub(crate) mod system;
 
 use std::fs;
 use std::io::{self, Write};
@@ -45,10 +45,9 @@ pub fn set_up(arguments: &SetupArguments) -> Result<()> {
     }
     let keys = install(&plan)?;
     if arguments.no_start {
-        show(&format!(
-            "Started nothing. Put the master key in place, run `cairn restore --config {CONFIG_FILE}` as the user \
-             cairn, and then `systemctl start cairn`."
-        ));
+        show(
+            "Started nothing. To restore a backup, run `sudo cairn recover --from PLACE --master-key-file FILE`.",
+        );
         return Ok(());
     }
     let config = ServiceSettings::read()?.effective;

@@ -9,6 +9,7 @@
 
 mod banner;
 mod empty_store;
+mod for_recovery;
 mod frontend;
 mod hand_over;
 mod init_directory;
@@ -58,7 +59,10 @@ use crate::restore;
 /// When a setting or a directory is unusable, or the running server has a failure that it cannot overcome.
 pub fn serve(arguments: &ServerArguments) -> Result<()> {
     let environment = Environment::of_process()?;
-    let config = configure::load_for_serve(arguments, &environment)?;
+    let mut config = configure::load_for_serve(arguments, &environment)?;
+    if arguments.for_recovery {
+        for_recovery::prepare(&mut config);
+    }
     run(config, arguments, &environment, &Aliases::default())
 }
 
@@ -135,6 +139,7 @@ async fn serve_until_stopped(
     let mut directories = prepare_directories(&plan.config, plan.kept_history.as_deref())?;
     directories.memory = plan.memory.clone();
     directories.accepts_outdated = plan.accepts_outdated;
+    directories.has_temporary_keys = plan.is_for_recovery;
     protect_real_store(&mut plan, &directories)?;
     if let Some(target) = &plan.hand_over {
         hand_over::prepare(&mut directories, target)?;

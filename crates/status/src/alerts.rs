@@ -182,7 +182,7 @@ impl Alerter {
         }
         if self.is_muted().await {
             return Err(ChangeError::refused(
-                "a restored or copied store sends no alerts while it is quiet: if this is the real one, run `cairn admin promote`",
+                "a restored or copied store sends no alerts while it is quiet: if this is the real one, run `cairn recover --real`",
             ));
         }
         self.secret_files

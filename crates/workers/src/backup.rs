@@ -79,7 +79,7 @@ pub(crate) async fn advice(blobs: &Blobs, layout: &Layout) -> &'static str {
         && let Ok(Some(backup)) = blobs.backup().await
         && !backup.is_on_disks
     {
-        "a quiet store writes nothing to the place of its backup; if this is the real one, run `cairn admin promote`"
+        "a quiet store writes nothing to the place of its backup; if this is the real one, run `cairn recover --real`"
     } else {
         "see `cairn admin backup`"
     }

@@ -67,7 +67,7 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
     let missing = runtime.block_on(first_client(&cluster).get(&lost[0], "0"));
     assert_eq!(missing.unwrap().status, 404);
     assert_eq!(json(&cluster, &["collector", "status"], 0)["is_on"], false);
-    assert_refused(&cluster.admin(&["backup", "now"]), "cairn admin promote");
+    assert_refused(&cluster.admin(&["backup", "now"]), "cairn recover --real");
     json(&cluster, &["promote"], 0);
     let census = json(&cluster, &["census"], 0);
     assert_eq!(census["under_replicated_versions"], 0, "{census}");
@@ -210,10 +210,10 @@ fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_re
 
     let drain = json(&cluster, &["node", "drain", "storage-1"], 0);
     assert!(drain["warnings"].to_string().contains("promote"), "{drain}");
-    await_output("status", "`cairn admin promote`, and keep the old disks");
+    await_output("status", "`cairn recover --real`, and keep the old disks");
     assert_refused(
         &cluster.admin(&["metadata-group", "add", "--total=3"]),
-        "cairn admin promote",
+        "cairn recover --real",
     );
 
     assert_eq!(json(&cluster, &["collector", "on"], 0)["is_quiet"], false);

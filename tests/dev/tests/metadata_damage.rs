@@ -75,7 +75,7 @@ impl Store {
             "damaged",
             place.to_str().unwrap(),
             "Keep this directory",
-            "cairn salvage",
+            "cairn recover",
         ] {
             assert!(message.contains(part), "{part:?} is not in {message:?}");
         }

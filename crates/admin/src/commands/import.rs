@@ -41,7 +41,7 @@ pub const CHANGE_PATH: &str = "/admin/v1/change-import";
 pub const ORDINARY_PATH: &str = "/admin/v1/make-buckets-ordinary";
 
 /// Reason why the imports of a quiet store stand still.
-const QUIET: &str = "this store is quiet, so its imports make no passes: if it is now the real one, run `cairn admin promote`";
+const QUIET: &str = "this store is quiet, so its imports make no passes: if it is now the real one, run `cairn recover --real`";
 
 #[expect(
     clippy::needless_pass_by_value,

@@ -76,7 +76,7 @@ pub(crate) async fn resync(admin: &Admin, request: Resync) -> Result<Vec<String>
     admin.manager.require_format(FEED_VERSION).await?;
     if admin.manager.layout().await?.controls().is_quiet {
         return Err(ChangeError::Refused(
-            "this store is quiet, so it replicates nothing: if it is now the real one, run `cairn admin promote` first".to_owned(),
+            "this store is quiet, so it replicates nothing: if it is now the real one, run `cairn recover --real` first".to_owned(),
         ));
     }
     let name = bucket_name(&request.bucket)?;

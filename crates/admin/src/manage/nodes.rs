@@ -195,7 +195,7 @@ pub(crate) fn check_majority_without(
         if voters.contains(&node.id) && up * 2 <= all {
             return Err(ChangeError::Refused(format!(
                 "only {up} of the {all} voters of group {group} are reachable, so it could not give up {}: start the others; \
-                 if they are lost for good, see `cairn admin restore-metadata --help`",
+                 if they are lost for good, run `cairn-cluster recover`",
                 node.name
             )));
         }

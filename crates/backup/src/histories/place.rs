@@ -41,7 +41,7 @@ const ADVANCE_INTERVAL: Duration = Duration::from_mins(10);
 /// Time for which one check covers the many requests of a clean-up, of transitions, or of a backup to a bucket.
 const BATCH_GRACE: Duration = Duration::from_secs(1);
 
-const QUIET: &str = "the store is quiet: if it is the real one, run `cairn admin promote`";
+const QUIET: &str = "the store is quiet: if it is the real one, run `cairn recover --real`";
 
 /// Function that returns whether this process is still the only one of its store that may change a place.
 pub(crate) type Fence = Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;

@@ -79,7 +79,7 @@ async fn record(records: &WorkRecords) -> Result<()> {
     if !history.has_quiet_writes {
         history.record_quiet_write(records).await?;
         tracing::info!(
-            "a client has written to the quiet store: if it is the real one, run `cairn admin promote`"
+            "a client has written to the quiet store: if it is the real one, run `cairn recover --real`"
         );
     }
     Ok(())

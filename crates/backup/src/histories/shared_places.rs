@@ -173,7 +173,7 @@ impl SharedPlaces {
     ) {
         if topology.current().controls().is_quiet {
             tracing::info!(
-                "the store is quiet: it expires nothing, and sends or deletes nothing elsewhere, until `cairn admin promote`"
+                "the store is quiet: it expires nothing, and sends or deletes nothing elsewhere, until `cairn recover --real`"
             );
         }
         let mut names = Vec::new();

@@ -105,7 +105,7 @@ impl PointIndex {
         let reader = PointReader::open(archive, &point).ok_or_else(|| {
             ChangeError::Refused(format!(
                 "an earlier release has made the backup of {}, so it can be restored only as a whole: restore it \
-                 into new directories with `cairn restore`, and copy the files from there",
+                 into new directories with `cairn recover`, and copy the files from there",
                 Time(point.time_ms)
             ))
         })?;

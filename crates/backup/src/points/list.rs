@@ -196,7 +196,7 @@ impl HistoryPoints {
             Some(Cause::Restored) | None => "restored",
             Some(Cause::RestoredMetadata) => "with its metadata restored",
             Some(Cause::Salvaged) => "with its metadata salvaged",
-            Some(Cause::AcceptedOutdated) => "started with --accept-outdated",
+            Some(Cause::AcceptedOutdated) => "started with outdated disks",
             Some(Cause::Copied) => "started from copied directories",
             Some(Cause::PutBack) => "put back to an earlier state",
             Some(Cause::Forked) => "separated from another running copy",

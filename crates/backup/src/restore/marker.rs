@@ -17,6 +17,8 @@ const FILE: &str = "restore-unfinished";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Marker {
+    /// The directory may still have files of the store that the restore replaces.
+    Clearing,
     /// The directory had nothing of a store, and may now have a part of the metadata.
     Begun,
     /// The metadata of the point with this number is complete.

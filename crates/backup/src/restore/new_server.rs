@@ -3,7 +3,7 @@
 
 use std::fs::File;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use cairn_admin_api::units::{Time, objects_or_parts};
 use futures::future::LocalBoxFuture;
 
@@ -38,6 +38,9 @@ impl ServerRestore {
             directories.inspect()?;
             let locks = directories.lock()?;
             let stage = match directories.inspect()? {
+                Some(Marker::Clearing) => bail!(
+                    "`cairn recover` has begun to replace the store in these directories: repeat that command"
+                ),
                 None | Some(Marker::Begun) => install(source, &directories).await?,
                 Some(stage @ Marker::Installed { point }) => {
                     check_same_point(source, point).await?;
@@ -59,7 +62,7 @@ impl ServerRestore {
     pub fn earlier_result(&self) -> Option<u64> {
         match self.stage {
             Marker::Written { missing_blobs } => Some(missing_blobs),
-            Marker::Begun | Marker::Installed { .. } => None,
+            Marker::Clearing | Marker::Begun | Marker::Installed { .. } => None,
         }
     }
 

@@ -45,7 +45,7 @@ pub struct Restored {
     dropped_buckets: Vec<String>,
     adopted_buckets: Vec<String>,
     /// Directory with the files that the node had before.
-    pub(super) former_files: Option<PathBuf>,
+    pub former_files: Option<PathBuf>,
     /// Blobs from after `until_ms`, oldest first; `None` unless the source is the disks.
     pub(super) newer_blobs: Option<Vec<NewerBlob>>,
 }

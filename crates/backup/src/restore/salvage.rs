@@ -39,7 +39,7 @@ pub fn run(dir: &Path, consent: Consent) -> Result<String> {
         && !consent.accepts_loss
     {
         bail!(
-            "nothing was changed: {loss}. The backup may have them: see `cairn admin restore-metadata --help`. \
+            "nothing was changed: {loss}. The backup may have them: see `cairn recover --help`. \
              To continue without them, first copy all data \
              directories to a safe place, then add --accept-loss"
         );
@@ -60,20 +60,18 @@ pub fn run(dir: &Path, consent: Consent) -> Result<String> {
     ))
 }
 
-/// Adds recovery advice to an error about damaged metadata in `dir` that cannot be restored from other
-/// copies.
-pub fn with_advice(error: &anyhow::Error, dir: &Path) -> anyhow::Error {
+/// Adds recovery advice to an error about damaged metadata that cannot be restored from other copies.
+pub fn with_advice(error: &anyhow::Error) -> anyhow::Error {
     anyhow!(
         "{error:#}. Keep this directory: too few other copies are available to replace it. Start with the other \
-         copies if there are any; otherwise restore it from its backup: see `cairn admin restore-metadata --help`. \
-         If that backup is missing or older, run `cairn salvage {}`, which keeps the original files",
-        dir.display()
+         copies if there are any; otherwise run `cairn recover`, or for a cluster `cairn-cluster recover`, which \
+         keeps the original files"
     )
 }
 
 /// Warns that metadata with known damage is in use.
 pub fn warn_of_damage(dir: &Path, reason: &str) {
-    tracing::warn!(dir = %dir.display(), reason, "using damaged metadata, because too few other copies are available; see `cairn salvage --help`");
+    tracing::warn!(dir = %dir.display(), reason, "using damaged metadata, because too few other copies are available; see `cairn recover --help`");
 }
 
 /// Describes the missing changes, if there are any.

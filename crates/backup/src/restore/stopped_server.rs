@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
-use cairn_crypto::KeyRing;
+use cairn_crypto::{KeyId, KeyRing};
+use cairn_meta::{BackupStore, Restore};
 use cairn_runtime::error_chain;
 use cairn_storage::disk::posix::PosixDisk;
 use cairn_storage::{OfflineDisk, identify, label};
@@ -97,12 +99,9 @@ impl StoppedServer {
         cluster: Option<ClusterId>,
     ) -> LocalBoxFuture<'_, Result<MetadataDraft>> {
         Box::pin(async move {
-            let opened = self.disks.iter().map(|(path, _)| OfflineDisk::open(path));
-            let found = FoundDisks::local(opened.collect::<Result<_, _>>()?, keys).await;
             let target = new_target(&self.meta, String::new(), String::new());
             let copies = ReadableCopies::find(self.replicas(), &target);
-            let advice = "name all directories of the server";
-            let built = disks::build(found, &target, cluster, advice).await;
+            let built = self.draft(keys, cluster).await;
             let mut draft = built.with_context(|| unchanged(&self.meta))?;
             draft.restored.is_of_one_server = true;
             draft.restored.warnings.extend_from_slice(&self.unusable);
@@ -113,10 +112,42 @@ impl StoppedServer {
         })
     }
 
+    /// Like `prepare`, but does not compare the result with the present replicas.
+    ///
+    /// # Errors
+    /// As `prepare`.
+    pub fn draft(
+        &self,
+        keys: KeyRing,
+        cluster: Option<ClusterId>,
+    ) -> LocalBoxFuture<'_, Result<MetadataDraft>> {
+        Box::pin(async move {
+            let target = new_target(&self.meta, String::new(), String::new());
+            let advice = "name all directories of the server";
+            disks::build(self.scan(keys).await?, &target, cluster, advice).await
+        })
+    }
+
+    /// Returns a master key that the backup on the disks needs, if `keys` open none of its snapshots.
+    pub fn lacking_key(&self, keys: KeyRing) -> LocalBoxFuture<'_, Option<KeyId>> {
+        Box::pin(async move {
+            let found = self.scan(keys).await.ok()?;
+            let lacking = *found.unknown_keys().first()?;
+            let store: Arc<dyn BackupStore> = Arc::new(found);
+            let readable = Restore::histories(&store, None).await.unwrap_or_default();
+            readable.is_empty().then_some(lacking)
+        })
+    }
+
     /// Returns the directories of the other replicas, which must make room for new ones after the installation.
     pub fn superseded_replicas(&self) -> impl Iterator<Item = PathBuf> {
         self.replicas()
             .filter(|meta| *meta != self.meta && meta.join("db").exists())
+    }
+
+    async fn scan(&self, keys: KeyRing) -> Result<FoundDisks> {
+        let opened = self.disks.iter().map(|(path, _)| OfflineDisk::open(path));
+        Ok(FoundDisks::local(opened.collect::<Result<_, _>>()?, keys).await)
     }
 
     fn replicas(&self) -> impl Iterator<Item = PathBuf> {

@@ -20,7 +20,7 @@ pub struct SetupArguments {
     /// Address of the console, as HOST:PORT or :PORT [default: unchanged, at first 127.0.0.1:9001].
     #[arg(long, value_name = "ADDRESS", value_parser = parse_address)]
     pub console_address: Option<SocketAddr>,
-    /// Do not start the service now, so that `cairn restore` can come first.
+    /// Do not start the service now, so that `cairn recover` can come first.
     #[arg(long)]
     pub no_start: bool,
 }

@@ -129,7 +129,7 @@ impl Text for Backup {
         if self.mended_ms.is_some() {
             writeln!(
                 f,
-                "mended      {}, after damage was found: `cairn restore --list` shows the state of older backups",
+                "mended      {}, after damage was found: `cairn recover --list` shows the state of older backups",
                 age(self.mended_ms, "")
             )?;
         }

@@ -34,7 +34,7 @@ pub(super) fn run(cli: &Cli, action: CollectorAction) -> Result<()> {
         "the collector is off: orphaned data and forgotten uploads are kept"
     };
     let quiet = if switch.is_quiet {
-        "\nthe store is quiet: if it is the real one, run `cairn admin promote`"
+        "\nthe store is quiet: if it is the real one, run `cairn recover --real`"
     } else {
         ""
     };

@@ -63,7 +63,7 @@ impl Text for Promotion {
             writeln!(
                 f,
                 "Warning: the original of this store was in use at {}. If it still runs, a promotion here makes it \
-                 quiet, and it makes no more backups until you run `cairn admin promote` there.",
+                 quiet, and it makes no more backups until you run `cairn recover --real` there.",
                 Time(time_ms)
             )?;
         }

@@ -79,6 +79,7 @@ fn rebuild(
         {
             // All applied entries are still in the log, so `replay` can rebuild the tables from scratch.
             tables.clear()?;
+            report.has_rebuilt_tables = true;
         } else {
             report
                 .remaining_damage
@@ -99,6 +100,9 @@ fn rebuild(
     let log_len = last.index + 1;
     report.lost_changes += durable.log_len.max(stored_len).saturating_sub(log_len);
     report.had_other_voters |= members.voter_ids().any(|voter| voter != node.get());
+    if group == 0 {
+        report.voters = members.voter_ids().map(NodeId::new).collect();
+    }
 
     let voters = vec![BTreeSet::from([node.get()])];
     let alone = Membership::new(voters, BTreeMap::from([(node.get(), address.clone())]));

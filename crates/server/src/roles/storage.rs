@@ -201,8 +201,8 @@ async fn find_own_cluster(
     if labelled != cluster {
         bail!(
             "the disks belong to cluster {labelled}, but the nodes in cluster.members belong to cluster \
-             {cluster}: correct storage.directories or cluster.members. If the metadata was lost, keep the disks, stop \
-             the metadata nodes, start this node again, and run `cairn admin restore-metadata --from-disks`"
+             {cluster}: correct storage.directories or cluster.members. If the metadata was lost, keep the disks, and \
+             run `cairn-cluster recover`"
         );
     }
     Ok(discovered)

@@ -221,7 +221,7 @@ pub(super) fn add_from_witness(found: &mut Vec<Contents>, state: &Path) -> Resul
     }
     ensure!(
         former.is_none() || present.count() > 0,
-        "{} held a store, but is empty or unreadable: mount its disk; to create a new, empty store there, add --replace-lost",
+        "{} held a store, but is empty or unreadable: mount its disk, or run `cairn recover` if that is lost; to create a new, empty store there, add --replace-lost",
         former.unwrap_or_default().display()
     );
     Ok(())
@@ -253,8 +253,9 @@ fn added_directory(path: &PathBuf) -> Contents {
 
 /// Warns if a directory is used for the first time and contains other files. Empty directories do not count.
 pub(super) fn warn_of_foreign_files(directory: &Directory) {
-    const EXPECTED_NAMES: [&str; 6] = [
+    const EXPECTED_NAMES: [&str; 7] = [
         "restore-unfinished",
+        cairn_backup::restore::REPLACED_FOLDER,
         "lost+found",
         "master.key",
         "meta.damaged-",

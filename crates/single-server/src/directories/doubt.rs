@@ -56,7 +56,7 @@ impl Doubt {
             ),
         };
         format!(
-            "{cause}. If it is lost for good, start once with --accept-outdated, which gives up all changes that only it has"
+            "{cause}. If it is lost for good, run `cairn recover`, which gives up all changes that only it has"
         )
     }
 }

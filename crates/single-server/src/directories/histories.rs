@@ -56,6 +56,19 @@ struct Side<'a> {
     is_own: bool,
 }
 
+/// One history in the directories of a stopped server.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct HistorySide {
+    /// Directory with the newest state of the history.
+    pub(crate) path: PathBuf,
+    /// Time of the last use in milliseconds since 1970.
+    pub(crate) used_ms: u64,
+    /// Whether this machine's witness shows the same state.
+    pub(crate) is_own: bool,
+    /// Whether the directories have at least half of the history's replicas.
+    pub(crate) suffices: bool,
+}
+
 /// Roster of a running server, by which it judges the directories that an operator adds.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SharedRoster(pub(super) Arc<Mutex<Roster>>);
@@ -114,8 +127,8 @@ impl Fork {
         let parted = parted(self.parted_ms);
         format!(
             "{other} (last used {}) and {own} (in use now) hold two histories of this store{parted}, so the server leaves \
-             {other} untouched: restart it once with --accept-outdated={own} to give up the changes that only {other} \
-             has, or with --accept-outdated={other} to give up the server's",
+             {other} untouched: `cairn recover` gives up the changes that only {other} has, and \
+             `cairn recover --keep {other}` gives up the server's",
             Time(self.used_ms)
         )
     }
@@ -166,6 +179,17 @@ impl<'a> Histories<'a> {
         self.sides.iter().map(|side| side.roster)
     }
 
+    /// Describes each history. Blocks.
+    pub(super) fn describe(&self) -> Vec<HistorySide> {
+        let describe = |side: &Side<'_>| HistorySide {
+            path: side.path.to_owned(),
+            used_ms: used_ms(side.path),
+            is_own: side.is_own,
+            suffices: self.suffices(side),
+        };
+        self.sides.iter().map(describe).collect()
+    }
+
     /// Returns the roster to go on with; an empty one for a new store. `kept` is the operator's choice among several
     /// histories. Blocks.
     ///
@@ -184,11 +208,8 @@ impl<'a> Histories<'a> {
         let is_foreign = |other: &Side<'_>| !other.is_own && !other.covers(first);
         ensure!(
             first.is_own && others.iter().all(is_foreign) && self.suffices(first),
-            "{}, and nothing was changed: start once with --accept-outdated={} or --accept-outdated={} to keep that \
-             history and give up the changes that only the other has",
-            first.contrast(second),
-            first.path.display(),
-            second.path.display()
+            "{}, and nothing was changed: `cairn recover` keeps one history, and gives up the changes that only the other has",
+            first.contrast(second)
         );
         Ok(first.roster.clone())
     }
@@ -199,9 +220,7 @@ impl<'a> Histories<'a> {
         let named = named.and_then(|one| one.roster.as_ref());
         let name = kept.display();
         let named = named.with_context(|| {
-            format!(
-                "--accept-outdated names {name}, which is not among the directories of the store"
-            )
+            format!("cannot keep {name}, which is not among the directories of the store")
         })?;
         let includes = |own, found| Relation::of(found, own) == Relation::Included;
         let mut sides = self.sides.clone();
@@ -211,7 +230,7 @@ impl<'a> Histories<'a> {
         }
         let [side] = sides[..] else {
             bail!(
-                "{name} is older than both histories: name another directory after --accept-outdated="
+                "{name} is older than both histories: name another directory to keep"
             );
         };
         ensure!(
@@ -297,17 +316,11 @@ pub fn check_one_history(paths: &[PathBuf]) -> Result<()> {
     reason = "followed by a sync of the directory"
 )]
 pub(super) fn set_given_up_aside(directory: &Path, own: &Roster) -> io::Result<()> {
-    let Some(found) = Roster::read(directory).filter(|found| found.cluster == own.cluster) else {
+    if !is_given_up(directory, own) {
         return Ok(());
-    };
+    }
     let disk = directory.join(DISK);
     let meta = directory.join("meta");
-    let replica = cairn_meta::node_of(&meta).ok().flatten();
-    match Relation::at(directory, &found, own) {
-        Relation::GivenUp => {}
-        Relation::Superseded if replica.is_none_or(|node| !own.holders.contains(&node.get())) => {}
-        _ => return Ok(()),
-    }
     fs::create_dir_all(&meta)?;
     for name in [
         cairn_storage::BACKUP_DIRECTORY,
@@ -324,6 +337,19 @@ pub(super) fn set_given_up_aside(directory: &Path, own: &Roster) -> io::Result<(
     fs::File::open(directory)?.sync_all()?;
     tracing::warn!(aside = %aside.display(), "set aside a copy of the metadata from another history of the store");
     Ok(())
+}
+
+/// Whether a directory has a history of the store that was given up in favour of `own`. Blocks.
+pub(super) fn is_given_up(directory: &Path, own: &Roster) -> bool {
+    let Some(found) = Roster::read(directory).filter(|found| found.cluster == own.cluster) else {
+        return false;
+    };
+    let replica = cairn_meta::node_of(&directory.join("meta")).ok().flatten();
+    match Relation::at(directory, &found, own) {
+        Relation::GivenUp => true,
+        Relation::Superseded => replica.is_none_or(|node| !own.holders.contains(&node.get())),
+        Relation::Included | Relation::Diverged => false,
+    }
 }
 
 /// Whether this machine's witness shows the same state as a roster. Blocks.

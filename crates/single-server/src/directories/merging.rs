@@ -163,8 +163,8 @@ fn check_new(directory: &Directory) -> Result<()> {
     let path = directory.path.display();
     ensure!(
         !matches!(directory.presence, Presence::Diverged(_)),
-        "{path} holds another history of this store, and nothing was changed: start without it, or once with \
-         --accept-outdated=DIR, where DIR is a directory of the history to keep"
+        "{path} holds another history of this store, and nothing was changed: start without it, or run \
+         `cairn recover`, which keeps one history"
     );
     ensure!(
         directory.responds(),

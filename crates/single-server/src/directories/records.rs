@@ -138,6 +138,11 @@ impl Directories {
         self.copies.state = None;
     }
 
+    /// Whether a start with the `running` replicas would be refused, because they are or may be outdated.
+    pub(crate) fn doubts(&self, running: &BTreeSet<u64>, is_half: bool) -> bool {
+        Doubt::find(&self.roster, self.copies.witness.as_ref(), running, is_half).is_some()
+    }
+
     /// Checks that the `running` replicas have all changes. `is_half` is set if they are only half of the voters.
     ///
     /// # Errors
@@ -305,7 +310,7 @@ impl Directories {
         self.copies.attempted = generation;
         self.copies.witness = failure.is_none().then(|| self.roster.clone());
         if let Some(error) = failure {
-            tracing::warn!(directory = name, %error, "failed to write to serve.state_directory: a start with half of the disks will need --accept-outdated");
+            tracing::warn!(directory = name, %error, "failed to write to serve.state_directory: a start with half of the disks will need `cairn recover`");
         }
         Ok(())
     }

@@ -197,8 +197,7 @@ impl Replicas {
         let Ok(started) = tokio::time::timeout(MINORITY_TIMEOUT, starting).await else {
             bail!(
                 "found {present} of the {count} copies of the metadata, but {} are needed: add the missing directories{missing}. \
-                 If only their metadata is lost, run `cairn admin restore-metadata --from-disks` with all directories. \
-                 If the disks themselves are lost, restore a backup with `cairn restore`",
+                 If they or their metadata are lost, run `cairn recover`",
                 count.div_ceil(2)
             );
         };

@@ -82,8 +82,7 @@ impl Replicas {
         }
         let dirs = deleted.iter().map(|replica| replica.dir.to_string_lossy());
         bail!(
-            "the metadata in {} was deleted, and too few copies are left to go on: see `cairn admin \
-             restore-metadata --help`, or restore a backup with `cairn restore`",
+            "the metadata in {} was deleted, and too few copies are left to go on: run `cairn recover`",
             dirs.collect::<Vec<_>>().join(", ")
         )
     }
@@ -258,8 +257,9 @@ fn no_majority(unusable: &[Unusable]) -> anyhow::Error {
     let texts: Vec<_> = texts.into_iter().flatten().collect();
     let error = anyhow!(texts.join("; "));
     let is_damaged = |replica: &Unusable| replica.remedy == Remedy::Replace;
-    match unusable.last() {
-        Some(last) if unusable.iter().all(is_damaged) => salvage::with_advice(&error, &last.dir),
-        _ => error,
+    if !unusable.is_empty() && unusable.iter().all(is_damaged) {
+        salvage::with_advice(&error)
+    } else {
+        error
     }
 }

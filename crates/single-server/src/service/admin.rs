@@ -1,7 +1,6 @@
-//! Calls to the running service. They run this program's own commands, so they have the same checks and messages.
+//! Calls to a running server. They run this program's own commands, so they have the same checks and messages.
 
-use std::ffi::OsStr;
-use std::net::SocketAddr;
+use std::ffi::{OsStr, OsString};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
@@ -12,20 +11,48 @@ use cairn_cli::local_server::local_address;
 use cairn_config::Config;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
-/// Console of the service. All methods block.
-pub(super) struct LocalAdmin(SocketAddr);
+/// This program, with the variables that it gets when it runs itself.
+#[derive(Clone, Default)]
+pub(crate) struct OwnProgram {
+    /// Whether the program also gets the variables of this process.
+    pub(crate) inherits_variables: bool,
+    pub(crate) variables: Vec<(String, String)>,
+}
+
+/// Console of a server. All methods block.
+pub(crate) struct LocalAdmin {
+    pub(crate) program: OwnProgram,
+    /// Options that select the server.
+    pub(crate) options: Vec<OsString>,
+}
+
+impl OwnProgram {
+    pub(crate) fn command(&self) -> Command {
+        let mut command = Command::new("/proc/self/exe");
+        if !self.inherits_variables {
+            command.env_clear();
+        }
+        command.arg0("cairn").envs(self.variables.iter().cloned());
+        command
+    }
+}
 
 impl LocalAdmin {
-    pub(super) fn of(config: &Config) -> Self {
-        Self(local_address(config.console.address))
+    /// Returns the console of the service. Its commands find the service's keys, whatever the operator's variables are.
+    pub(crate) fn of(config: &Config) -> Self {
+        let console = local_address(config.console.address);
+        Self {
+            program: OwnProgram::default(),
+            options: vec![format!("--console-address={console}").into()],
+        }
     }
 
-    pub(super) fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         let output = self.command(&["healthcheck"]).output();
         output.is_ok_and(|output| output.status.success())
     }
 
-    pub(super) fn status(&self) -> Result<ClusterStatus> {
+    pub(crate) fn status(&self) -> Result<ClusterStatus> {
         self.query(&["admin", "status", "--json"])
     }
 
@@ -61,7 +88,7 @@ impl LocalAdmin {
     }
 
     /// Returns the JSON that a command prints. The exit code is ignored, because a status with problems has 2.
-    fn query<T: DeserializeOwned>(&self, arguments: &[&str]) -> Result<T> {
+    pub(crate) fn query<T: DeserializeOwned>(&self, arguments: &[&str]) -> Result<T> {
         let output = self
             .command(arguments)
             .output()
@@ -78,11 +105,9 @@ impl LocalAdmin {
             })
     }
 
-    /// Creates a command that finds the keys of the service, whatever the operator's variables are.
-    fn command(&self, arguments: &[impl AsRef<OsStr>]) -> Command {
-        let mut command = Command::new("/proc/self/exe");
-        command.arg0("cairn").env_clear().args(arguments);
-        command.arg(format!("--console-address={}", self.0));
+    pub(crate) fn command(&self, arguments: &[impl AsRef<OsStr>]) -> Command {
+        let mut command = self.program.command();
+        command.args(arguments).args(&self.options);
         command
     }
 }

@@ -102,7 +102,7 @@ pub(super) fn check_empty(path: &Path) -> Result<()> {
 }
 
 /// Describes the first two directories that would fail together.
-pub(super) fn shared_disk(paths: &[PathBuf]) -> Option<String> {
+pub(crate) fn shared_disk(paths: &[PathBuf]) -> Option<String> {
     let mut earlier: Vec<(&PathBuf, Medium)> = Vec::new();
     for path in paths {
         let medium = Medium::of(path).unwrap_or_default();

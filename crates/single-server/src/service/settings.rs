@@ -14,18 +14,18 @@ use crate::directories::ellipsis::expand_all;
 const TEMPLATE: &str = include_str!("../../../../deploy/package/debian/cairn.toml");
 
 /// Settings that the service starts with, and the text that its file is going to have.
-pub(super) struct ServiceSettings {
+pub(crate) struct ServiceSettings {
     /// Result of the present file and the variables, with expanded directories.
-    pub(super) effective: Config,
+    pub(crate) effective: Config,
     /// Result of the present file alone.
     in_file: Config,
-    environment: Environment,
+    pub(crate) environment: Environment,
     pub(super) text: String,
 }
 
 impl ServiceSettings {
     /// Reads the files that the unit names. Missing ones count as empty. Blocks.
-    pub(super) fn read() -> Result<Self> {
+    pub(crate) fn read() -> Result<Self> {
         let environment =
             Environment::from_pairs(&[("CAIRN_SERVE_STATE_DIRECTORY", STATE_DIRECTORY)])
                 .with_file(Path::new(KEYS_FILE))?

@@ -2,18 +2,25 @@
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, chown};
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use cairn_config::installed::{CLUSTER_DIRECTORY, VARIABLES_FILE};
 use cairn_runtime::SystemClock;
+use rustix::process::{Gid, Uid};
+use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_uid};
 
 use super::admin::LocalAdmin;
 
 /// Unit of the Debian package.
 const PACKAGE_UNIT: &str = include_str!("../../../../deploy/package/debian/cairn.service");
+
+/// Directory that exists while systemd runs the machine.
+const SYSTEMD_DIRECTORY: &str = "/run/systemd/system";
 
 /// Place of the unit on a machine without the package.
 const UNIT_FILE: &str = "/etc/systemd/system/cairn.service";
@@ -34,6 +41,9 @@ const READY_TIMEOUT: Duration = Duration::from_mins(5);
 /// Interval at which the starting server is checked. It is shorter than the pause before systemd restarts a failed one.
 const READY_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Size of the stack for work as the service's user: that of a main thread.
+const STACK_BYTES: usize = 8 * 1024 * 1024;
+
 /// Unit `cairn.service`, as systemd finds it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unit {
@@ -43,8 +53,8 @@ pub(super) enum Unit {
 }
 
 /// Numeric ids of the user `cairn`.
-pub(super) struct ServiceUser {
-    user: u32,
+pub(crate) struct ServiceUser {
+    pub(crate) user: u32,
     group: u32,
 }
 
@@ -85,7 +95,7 @@ impl Unit {
 }
 
 impl ServiceUser {
-    pub(super) fn find_or_create() -> Result<Self> {
+    pub(crate) fn find_or_create() -> Result<Self> {
         if !user_exists() {
             let options =
                 "--system --user-group --home-dir /var/lib/cairn --shell /bin/false cairn";
@@ -99,8 +109,28 @@ impl ServiceUser {
         })
     }
 
+    /// Runs `work` with the rights of this user, and so do the threads and programs that it starts. Linux keeps the
+    /// ids for each thread, so the caller remains root.
+    pub(crate) fn act<T: Send>(&self, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+        let listed = run(Command::new("id").args(["-G", "cairn"]))?;
+        let groups = listed.split(' ').map(|id| id.parse().map(Gid::from_raw));
+        let groups = groups.collect::<Result<Vec<_>, _>>()?;
+        let as_user = || {
+            set_thread_groups(&groups)
+                .and_then(|()| set_thread_gid(Gid::from_raw(self.group)))
+                .and_then(|()| set_thread_uid(Uid::from_raw(self.user)))
+                .context("cannot act as the user cairn")?;
+            work()
+        };
+        thread::scope(|scope| {
+            let builder = thread::Builder::new().stack_size(STACK_BYTES);
+            let result = builder.spawn_scoped(scope, as_user)?.join();
+            result.unwrap_or_else(|panic| resume_unwind(panic))
+        })
+    }
+
     /// Creates a directory if it is missing, and makes it private to this user.
-    pub(super) fn give_directory(&self, path: &Path) -> Result<()> {
+    pub(crate) fn give_directory(&self, path: &Path) -> Result<()> {
         fs::create_dir_all(path)
             .and_then(|()| chown(path, Some(self.user), Some(self.group)))
             .and_then(|()| fs::set_permissions(path, fs::Permissions::from_mode(0o700)))
@@ -111,7 +141,7 @@ impl ServiceUser {
 /// Checks that this process can install a single server here.
 pub(super) fn check_machine() -> Result<()> {
     ensure!(
-        Path::new("/run/systemd/system").is_dir(),
+        Path::new(SYSTEMD_DIRECTORY).is_dir(),
         "systemd does not run on this machine: start the server with `cairn serve DIR…` instead"
     );
     ensure!(
@@ -136,8 +166,21 @@ pub(super) fn check_reachable(directory: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Whether systemd runs this machine, and has the unit of the package or of `cairn setup`.
+pub(crate) fn is_installed() -> bool {
+    Path::new(SYSTEMD_DIRECTORY).is_dir() && Unit::find().is_ok_and(|unit| unit != Unit::Missing)
+}
+
+/// Whether the service runs, or systemd is going to start it again.
+pub(crate) fn is_active() -> Result<bool> {
+    Ok(!matches!(
+        property("ActiveState")?.as_str(),
+        "inactive" | "failed"
+    ))
+}
+
 /// Whether the service has a process now.
-pub(super) fn is_running() -> Result<bool> {
+pub(crate) fn is_running() -> Result<bool> {
     Ok(matches!(
         property("SubState")?.as_str(),
         "start" | "running" | "reload"
@@ -145,7 +188,7 @@ pub(super) fn is_running() -> Result<bool> {
 }
 
 /// Starts the service, unless it runs.
-pub(super) fn start() -> Result<()> {
+pub(crate) fn start() -> Result<()> {
     // After several failed starts, systemd refuses further ones for a while.
     if property("ActiveState")? == "failed" {
         systemctl(&["reset-failed", "cairn"])?;
@@ -155,7 +198,7 @@ pub(super) fn start() -> Result<()> {
 }
 
 /// Waits until the server is ready. If it ends instead, the error has the end of its log.
-pub(super) fn wait_until_ready(admin: &LocalAdmin) -> Result<()> {
+pub(crate) fn wait_until_ready(admin: &LocalAdmin) -> Result<()> {
     let clock = SystemClock::shared();
     let deadline = clock.monotonic() + READY_TIMEOUT;
     while is_running()? {
@@ -166,7 +209,7 @@ pub(super) fn wait_until_ready(admin: &LocalAdmin) -> Result<()> {
             clock.monotonic() < deadline,
             "the service runs, but is not ready yet: see `journalctl --unit cairn`, and repeat the command"
         );
-        std::thread::sleep(READY_INTERVAL);
+        thread::sleep(READY_INTERVAL);
     }
     let options = "--unit cairn --lines 5 --output cat --no-pager";
     let log = run(Command::new("journalctl").args(options.split(' '))).unwrap_or_default();
@@ -176,7 +219,7 @@ pub(super) fn wait_until_ready(admin: &LocalAdmin) -> Result<()> {
 }
 
 /// Runs `systemctl`, and returns its output.
-pub(super) fn systemctl(arguments: &[&str]) -> Result<String> {
+pub(crate) fn systemctl(arguments: &[&str]) -> Result<String> {
     run(Command::new("systemctl").args(arguments))
 }
 

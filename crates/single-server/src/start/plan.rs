@@ -32,6 +32,7 @@ pub(super) struct Plan {
     /// Name of a cluster key that is created if it is missing.
     pub(super) kms_key: Option<String>,
     pub(super) accepts_outdated: bool,
+    pub(super) is_for_recovery: bool,
     /// Directory of `--accept-outdated=DIR`.
     pub(super) kept_history: Option<PathBuf>,
     /// Directory of `--hand-over`.
@@ -104,6 +105,7 @@ impl Plan {
             expects_rustfs: aliases.expects_rustfs,
             kms_key,
             accepts_outdated: arguments.accept_outdated.is_some(),
+            is_for_recovery: arguments.for_recovery,
             kept_history: arguments.accept_outdated.iter().flatten().last().cloned(),
             hand_over,
         };

@@ -127,7 +127,8 @@ impl Secrets {
     ) -> Result<()> {
         match UnreadableKeys::of_wrong_key(self.ring(), identities, cluster_keys) {
             Some(unreadable) if !replaces_lost => bail!(
-                "this server {unreadable}: {}; if the key is lost for good, set cluster.replace_lost_master_key",
+                "this server {unreadable}: {}; if the key is lost for good, run `cairn recover --key-is-lost`, or in a cluster set \
+                 cluster.replace_lost_master_key",
                 self.remedy_for_wrong_key()
             ),
             _ => Ok(()),
@@ -213,6 +214,24 @@ pub fn existing_keys(
     Ok((!keys.is_empty()).then(|| KeyRing::new(keys)))
 }
 
+/// Reads the keys in a file. Blocks.
+///
+/// # Errors
+/// When the file is missing, unreadable or invalid.
+pub fn read_key_file(path: &Path) -> Result<Vec<MasterKey>> {
+    let keys = Content::read(path).into_keys(path);
+    keys.map_err(|reason| anyhow!(reason))
+}
+
+/// Writes keys to a file. A present file that may have other keys gets a new name, which is returned. Blocks.
+///
+/// # Errors
+/// When the file is a link, or cannot be written.
+pub fn write_key_file(path: &Path, keys: &[MasterKey]) -> Result<Option<PathBuf>> {
+    create_private(&path.with_file_name(""))?;
+    file::replace(path, keys)
+}
+
 fn configured_keys(config: &Config, environment: &Environment) -> Result<Option<LoadedKeys>> {
     let file = &config.cluster.master_key_file;
     Ok(
@@ -227,9 +246,7 @@ fn configured_keys(config: &Config, environment: &Environment) -> Result<Option<
                 Some(LoadedKeys::new(keys, KeyLocation::Fixed))
             }
             (None, false) => {
-                let keys = Content::read(file)
-                    .into_keys(file)
-                    .map_err(|reason| anyhow!(reason))?;
+                let keys = read_key_file(file)?;
                 let location = if file.is_file() {
                     KeyLocation::File(std::path::absolute(file)?)
                 } else {

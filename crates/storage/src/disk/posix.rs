@@ -45,8 +45,10 @@ const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
 /// - the directory of the metadata role, if both roles share a disk
 /// - temporary files that an interrupted write left behind
 /// - the probe file and the backup's directory, which a running node may create again while the directory is being emptied
-const ALLOWED_ENTRIES: [&str; 6] = [
+/// - the files that a recovery has replaced
+const ALLOWED_ENTRIES: [&str; 7] = [
     "lost+found",
+    "replaced",
     "meta",
     "label.tmp",
     "epochs.tmp",

@@ -41,7 +41,7 @@ fn changes_are_replicated_only_after_the_promotion() {
     assert!(!wait::until(WATCH_TIME, has_arrived));
     assert_eq!(site.status_of("key"), "PENDING");
     let resync = site.server().admin(&["replication", "resync", BUCKET]);
-    assert!(resync.stderr.contains("cairn admin promote"), "{resync:?}");
+    assert!(resync.stderr.contains("cairn recover --real"), "{resync:?}");
 
     site.admin("promote");
     site.assert_in_sync();
@@ -60,7 +60,7 @@ fn import_reads_through_but_makes_passes_only_after_the_promotion() {
     };
     assert!(!wait::until(WATCH_TIME, has_begun));
     let warnings = site.admin("import status")["warnings"].to_string();
-    assert!(warnings.contains("cairn admin promote"), "{warnings}");
+    assert!(warnings.contains("cairn recover --real"), "{warnings}");
     assert_eq!(site.ok(object("GET", "key")).text(), "content");
 
     site.admin("promote");

@@ -109,7 +109,7 @@ fn outdated_half_starts_only_on_request_and_then_prevails() {
     mount(one);
     unmount(other);
     assert_refused(&options, "is outdated");
-    assert_refused(&without_witness, "--accept-outdated");
+    assert_refused(&without_witness, "cairn recover");
     write(
         &Server::start(&options.clone().args(&["--accept-outdated"])),
         "kept",

@@ -302,7 +302,7 @@ fn assert_kept_out(server: &Server, directory: &Path) {
     let conflict = |status: &Value| finding(status, "histories-differ");
     let status = wait_for_status(server, |status| conflict(status).is_some());
     let message = conflict(&status).unwrap();
-    let choice = format!("--accept-outdated={}", directory.display());
+    let choice = format!("cairn recover --keep {}", directory.display());
     assert!(
         message.contains(&choice) && message.contains("last used 2"),
         "{message}"

@@ -8,7 +8,7 @@ use crate::histories::mark::Mark;
 
 /// Content of a note, for a person who finds the file.
 const NOTE: &str =
-    "Two copies of a store use this place. Run `cairn admin promote` on the real one.\n";
+    "Two copies of a store use this place. Run `cairn recover --real` on the real one.\n";
 
 impl Place {
     /// Records when the original has last written its mark, for the warning of a promotion. If a clone's mark, in this

@@ -46,7 +46,7 @@ pub(super) async fn open(
             }
             Err(error) if !error.is_damage() => return Err(error.into()),
             Err(error) if others_have_quorum(process, dialer).await? => error.into(),
-            Err(error) => return Err(salvage::with_advice(&error.into(), dir)),
+            Err(error) => return Err(salvage::with_advice(&error.into())),
         },
     };
     let error = format!("{damage:#}");
@@ -78,7 +78,7 @@ pub(super) fn describe_failure(process: &Process, failure: &Failure) -> anyhow::
     if failure.is_damage() {
         anyhow!(
             "the metadata in {dir} is damaged: {failure}. Keep the directory and start this node again: it copies \
-             the metadata from the other nodes if they are a majority; otherwise see `cairn salvage --help`"
+             the metadata from the other nodes if they are a majority; otherwise run `cairn-cluster recover`"
         )
     } else {
         anyhow!("the metadata in {dir} has failed: {failure}")

@@ -52,7 +52,7 @@ pub(super) async fn instead_of_new_cluster(process: &Process, dialer: &Dialer) -
     }
     ensure!(
         NodeContents::of(directory) != NodeContents::UnfinishedRestore,
-        "the restore into {} has not ended: wait for it, or repeat `cairn restore`. To join a cluster that exists, empty \
+        "the restore into {} has not ended: wait for it, or repeat its command. To join a cluster that exists, empty \
          the directory",
         directory.display()
     );

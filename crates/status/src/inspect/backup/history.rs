@@ -7,9 +7,9 @@ use cairn_census::history::{Cause, History, PlaceObstacle};
 use cairn_types::namespace::feed::ConsumerKind;
 
 /// Explanation for the backup of a quiet store.
-pub const NO_BACKUP_WHILE_QUIET: &str = "a quiet store writes nothing to the place of its backup: if this is the real one, run `cairn admin promote`";
+pub const NO_BACKUP_WHILE_QUIET: &str = "a quiet store writes nothing to the place of its backup: if this is the real one, run `cairn recover --real`";
 
-const PROMOTE_COMMAND: &str = "cairn admin promote";
+const PROMOTE_COMMAND: &str = "cairn recover --real";
 
 /// Adds the findings of `history` to all others, and removes those that only follow from them.
 pub(crate) fn add(findings: &mut Vec<Finding>, history: &History, is_quiet: bool) {
@@ -101,7 +101,7 @@ fn reason(history: &History) -> String {
         Some(Cause::Restored) => "it was restored",
         Some(Cause::RestoredMetadata) => "its metadata was restored",
         Some(Cause::Salvaged) => "its metadata was salvaged",
-        Some(Cause::AcceptedOutdated) => "it was started with --accept-outdated",
+        Some(Cause::AcceptedOutdated) => "it went on with outdated disks",
         Some(Cause::Copied) => "it was started from copied directories",
         Some(Cause::PutBack) => {
             "it was started from directories that were put back, or copied without an orderly stop,"

@@ -30,7 +30,7 @@ pub(crate) fn add(status: &mut ClusterStatus, restore: Option<&RestoreState>) {
         let finding = FindingKind::Restoring.about_store(describe(restore));
         findings.insert(
             0,
-            finding.repeat_cure_with("wait for the restore", "cairn admin restore --wait"),
+            finding.repeat_cure_with("wait for the restore", "cairn recover"),
         );
     }
 }
@@ -47,6 +47,6 @@ pub fn describe(restore: &RestoreState) -> String {
         Size(progress.done_bytes),
         Size(restore.plan.total_bytes),
         left.unwrap_or_default(),
-        advice.unwrap_or("`cairn admin restore --wait` follows it")
+        advice.unwrap_or("`cairn recover` follows it")
     )
 }

@@ -39,7 +39,7 @@ pub(crate) fn check(server: Option<&ServerStatus>, disks: &[DiskStatus]) -> Vec<
     findings.extend(server.other_store.iter().map(|other| {
         let cause = format!("this store is new and empty, but {other}");
         FindingKind::EmptyStore.about_store(cause).cure(
-            "if you meant that store, stop the server, and correct its directories or run `cairn restore`; otherwise this \
+            "if you meant that store, stop the server, and correct its directories or run `cairn recover --point latest`; otherwise this \
              warning ends with the first object",
         )
     }));
@@ -55,7 +55,7 @@ fn missing_metadata(directory: &DirectoryStatus) -> Finding {
     };
     FindingKind::MetaNodeUnreachable
         .about(Subject::Place(path.clone()), cause)
-        .cure(format!("{first} start the server once with --replace-lost"))
+        .cure(format!("{first} run `cairn recover`"))
 }
 
 /// Returns the first part of the cure for a directory in whose place the server was started with the path `new`.

@@ -67,7 +67,7 @@ pub(crate) fn findings(metadata: &MetadataReport) -> Vec<Finding> {
         let cause = format!("{} runs with damaged metadata ({damage})", node.title());
         let finding = FindingKind::MetadataDamaged.about(node.name(), cause);
         Some(finding.cure(format!(
-            "{restart}; without other copies, see `cairn salvage --help`"
+            "{restart}; without other copies, run `cairn recover`"
         )))
     });
     findings.collect()

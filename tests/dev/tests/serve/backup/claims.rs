@@ -122,7 +122,7 @@ fn restore_follows_a_successor_but_does_not_choose_between_histories() {
     assert!(
         copy.admin(&["backup"])
             .stdout
-            .contains("cairn admin promote")
+            .contains("cairn recover --real")
     );
     run(&copy, "promote", 0);
     wait_for_backup(&copy, |backup| backup["restorable_ms"].is_u64());
