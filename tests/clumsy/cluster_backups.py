@@ -142,7 +142,9 @@ def lose_everything(operator: ClusterOperator) -> None:
         raise Violation("backup", f"in the restored cluster, {difference.description}")
     operator.expect(lambda status: status.reports({"quiet"}), "unnoticed", "the restored cluster is not quiet")
     operator.check_claim(UNUSED)
-    must_succeed(operator.admin("promote"), "command")
+    ending = ["recover", "--cluster", str(operator.cluster.directory / "cluster.json"), "--real"]
+    shown = f"cairn {quoted(ending)}"
+    must_succeed(operator.shell.call([BINARY, *ending], operator.cluster.script_environment, shown), "recovered")
 
 
 def get_new_machines(operator: ClusterOperator) -> None:

@@ -16,7 +16,7 @@ from paths import BINARY
 from shell import Shell, last_lines, quoted
 from status import Status
 from violation import Violation
-from waiting import WaitFailed
+from waiting import WaitFailed, wait_until
 from wrong_clock import WrongClock
 
 START_TIMEOUT_SECONDS = 60
@@ -150,6 +150,20 @@ class Machine:
                 command, env=environment, capture_output=True, timeout=seconds, check=False
             ).returncode
         return None
+
+    def wait_for_strays(self) -> None:
+        """Waits until the server that a killed `cairn recover` has started for itself has ended."""
+
+        def is_stray(process: Path) -> bool:
+            with contextlib.suppress(OSError):
+                words = (process / "cmdline").read_bytes().split(b"\0")
+                return b"--for-recovery" in words and bytes(self.configuration.directories[0]) in words
+            return False
+
+        try:
+            wait_until(lambda: not any(map(is_stray, Path("/proc").glob("[0-9]*"))), "the recovery's server ends")
+        except WaitFailed:
+            raise Violation("process", "a server has outlived `cairn recover`") from None
 
     def kill_during(self, seconds: float, *arguments: object) -> None:
         """Begins an admin command, and kills the server and the command after `seconds`, or when the command ends."""

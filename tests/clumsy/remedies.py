@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 import time
 from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import recovery
 from play import POLL_INTERVAL_SECONDS
 from status import Status
 from violation import Violation
@@ -28,7 +28,7 @@ PATIENCE_SECONDS = 4
 def start(owner: Owner) -> None:
     """Starts the server. While it refuses, follows its message or undoes the open mistakes, the newest first."""
     while refusal := owner.machine.start_or_get_refusal():
-        if "--accept-outdated=" in refusal and "histories-differ" in owner.provoked:
+        if "keeps one history" in refusal and "histories-differ" in owner.provoked:
             keep_own_history(owner)
             return
         if not owner.mistakes:
@@ -42,10 +42,10 @@ def restart(owner: Owner) -> None:
 
 
 def replace_disk(owner: Owner, disk: Path) -> None:
-    """Puts an empty disk in place of one that is missing or has failed, with the command that the status names."""
-    named = re.search(rf"`cairn admin (disk replace \w+ --path {re.escape(str(disk))})`", str(owner.status()))
+    """Puts an empty disk in place of one that is missing or has failed. All disks of the test share a file system."""
     owner.shell.run(f"if [ -e {disk} ]; then mv {disk} {owner.new_place('scrap')}; fi; mkdir {disk}")
-    owner.must(*(named[1].split() if named else ("disk", "replace", disk)))
+    report = recovery.run(owner, "--yes", "--new-disk", disk)
+    owner.expect(lambda status: status.uses(disk), "recovered", f"{disk} is not in service after {report}")
 
 
 def replace_spoiled_disks(owner: Owner) -> None:
@@ -64,7 +64,15 @@ def take_census(owner: Owner) -> None:
 
 
 def promote(owner: Owner) -> None:
-    owner.must("promote")
+    if owner.random.random() < 0.2:
+        owner.must("promote")
+    else:
+        end_recovery(owner)
+
+
+def end_recovery(owner: Owner) -> None:
+    if not (report := recovery.run(owner, "--real"))["is_real"]:
+        raise Violation("recovered", f"the store has not become the real one: {report}")
 
 
 def accept_place(owner: Owner) -> None:
@@ -74,9 +82,9 @@ def accept_place(owner: Owner) -> None:
 def keep_own_history(owner: Owner) -> None:
     owner.machine.stop()
     owner.provoked.add("quiet")
-    own = next(disk for disk in owner.disks if disk not in owner.harmed)
-    if refusal := owner.machine.start_or_get_refusal(f"--accept-outdated={own}"):
-        raise Violation("start", f"the flag that chooses a history does not help: {refusal}")
+    # The claim `acknowledged` shows whether it has kept the right one.
+    recovery.run(owner, "--yes")
+    owner.machine.start()
 
 
 def confirm_clock(owner: Owner) -> None:
@@ -105,6 +113,7 @@ REMEDIES: dict[str, list[Callable[[Owner], None]]] = {
     "other-copy": [promote],
     "quiet": [promote],
     "quiet-in-use": [promote],
+    "collector-off": [end_recovery],
     "place-missing": [accept_place],
     "census-outdated": [take_census],
     "backup-stale": [back_up, back_up],

@@ -25,7 +25,13 @@ def missing_flags(server: Server, recorded: dict[str, str]) -> Iterator[str]:
         texts = pool.map(lambda command: server.run(*command.split()[1:], "--help").stdout, recorded)
     for (command, flags), text in zip(recorded.items(), texts, strict=True):
         offered = set(re.findall(r"--[a-z-]+", text))
-        yield from (f"{command} {flag} is missing" for flag in flags.split() if flag not in offered)
+        unlisted = (flag for flag in flags.split() if flag not in offered)
+        yield from (f"{command} {flag} is missing" for flag in unlisted if not accepts(server, command, flag))
+
+
+def accepts(server: Server, command: str, flag: str) -> bool:
+    """Returns whether a command has a flag without a value, even if its help no longer lists that."""
+    return server.run(*command.split()[1:], flag, "--help").returncode == 0
 
 
 def missing_output(server: Server, recorded: Json) -> list[str]:

@@ -131,8 +131,8 @@ pub enum Command {
     /// Bring a damaged or lost store back, with the smallest loss.
     ///
     /// Looks at the disks, the copies of the metadata and the backups, and shows what has happened, what it would do,
-    /// and what that loses. It asks before it changes anything, and keeps the files that it replaces. At the end, it
-    /// asks whether this is now the real store. After an interruption, repeat it.
+    /// and what that loses. It changes nothing until you agree, and keeps the files that it replaces. At the end, you
+    /// decide whether this is now the real store. After an interruption, repeat it.
     ///
     /// For the service, run it as root. For a server that you start yourself, run it as the same user, with the same
     /// variables, directories and options as `cairn serve`. For a cluster, see `cairn-cluster recover`.

@@ -64,18 +64,20 @@ fn with_examples(command: Command, path: &str) -> Command {
             text.push_str(example);
         }
     }
-    if text.is_empty() {
-        return command;
-    }
     let header = *command.get_styles().get_header();
-    let text = format!("{header}Examples:{header:#}{text}");
+    let examples = (!text.is_empty()).then(|| format!("{header}Examples:{header:#}{text}"));
     let command = match json_fields(path) {
-        Some(fields) => command.after_long_help(format!(
-            "{text}\n\n{header}With --json:{header:#}\n{fields}"
-        )),
+        Some(fields) => {
+            let fields = format!("{header}With --json:{header:#}\n{fields}");
+            let parts: Vec<_> = examples.iter().cloned().chain([fields]).collect();
+            command.after_long_help(parts.join("\n\n"))
+        }
         None => command,
     };
-    command.after_help(text)
+    match examples {
+        Some(examples) => command.after_help(examples),
+        None => command,
+    }
 }
 
 fn examples(path: &str) -> impl Iterator<Item = &'static str> {

@@ -23,9 +23,10 @@ use crate::starter::{GroupStarter, NodeStorage, StarterParts};
 use crate::watermark::Watermark;
 
 /// Names that a directory without a label may contain: `lost+found` of a new file system, an unfinished
-/// label, the ballast, the position of the scrub, and an unfinished trial restore.
-const HARMLESS: [&str; 5] = [
+/// label, the ballast, the position of the scrub, an unfinished trial restore, and the files that a recovery has replaced.
+const HARMLESS: [&str; 6] = [
     "lost+found",
+    "replaced",
     label::DRAFT,
     BALLAST_FILE,
     crate::scrub::FILE,

@@ -17,7 +17,7 @@ use crate::{damage, keeper, restore, watermark};
 /// Contents of a stopped node, as far as a salvage would bring them back.
 #[derive(Debug)]
 pub struct ReplicaSurvey {
-    /// Id of the node.
+    /// Id under which the node votes, even if its label is lost.
     pub node: NodeId,
     /// Whether the node needs no salvage.
     pub is_intact: bool,

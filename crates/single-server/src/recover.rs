@@ -9,7 +9,7 @@
 //! 3. `rebuild` or `restoring` changes the files, and a `private_start` shows that the server runs.
 //! 4. `ending` replaces lost disks, and settles whether the store is the real one. A cluster has only this step.
 //!
-//! `dialog` prints and asks. There is no journal: each step leaves a state that the next examination recognizes.
+//! `dialog` prints, and reads the answers. There is no journal: each step leaves a state that the next examination recognizes.
 
 mod choice;
 mod dialog;
@@ -103,7 +103,9 @@ fn recover(server: &Server<'_>, dialog: &mut Dialog<'_>) -> Result<()> {
     } else {
         ending::on_server(server, &private.admin, dialog)?;
         drop(private);
-        dialog.show("Now start `cairn serve` with the same directories, --config and --master-key-file.");
+        dialog.show(
+            "Now start `cairn serve` with the same directories, --config and --master-key-file.",
+        );
         Ok(())
     }
 }
@@ -119,7 +121,8 @@ fn may_examine(server: &Server<'_>, dialog: &mut Dialog<'_>) -> Result<bool> {
             ));
         }
         Activity::Silent(error) => {
-            let keys = server.act(|| Ok(MasterKeys::find(server, server.config.data_directories())))?;
+            let keys =
+                server.act(|| Ok(MasterKeys::find(server, server.config.data_directories())))?;
             ensure!(
                 keys.ring.is_some(),
                 "the service does not respond, and may have the only master key in its memory: name your copy with \
@@ -163,7 +166,10 @@ fn bring_up(server: &Server<'_>, dialog: &mut Dialog<'_>) -> Result<Option<Priva
         let examination = server.act(|| Examination::make(server, &wishes, refusal.clone()))?;
         let facts = &examination.facts;
         let way = choice::choose(facts, &wishes).map_err(|obstacle| {
-            anyhow!("nothing was changed. {}", wording::obstacle(&obstacle, facts))
+            anyhow!(
+                "nothing was changed. {}",
+                wording::obstacle(&obstacle, facts)
+            )
         })?;
         if !dialog.propose(wording::proposal(&way, facts, &wishes, server.is_service()))? {
             return Ok(None);

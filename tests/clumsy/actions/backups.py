@@ -1,7 +1,8 @@
 """Backups of everything: made, interrupted, damaged, unmounted, and restored after the loss of the machine."""
 
+import recovery
 from bringing_back import bring_back_files
-from claims import BACKUP_FINDINGS, UNUSED, read_backup, restore
+from claims import BACKUP_FINDINGS, UNUSED, read_backup
 from machine import Configuration
 from owner import Owner, action
 from play import Mistake
@@ -86,9 +87,8 @@ def lose_the_machine(owner: Owner) -> None:
     owner.write_keys([key_file])
     owner.disks = [owner.new_disk() for _ in range(owner.random.randint(1, 4))]
     owner.machine.configuration = Configuration(list(owner.disks), key_file, owner.machine.configuration.places)
-    patience_seconds = owner.random.choice((None, owner.random.uniform(0.05, 0.8)))
-    if fault := restore(owner, owner.machine, point_ms, patience_seconds):
-        raise Violation("backup", fault)
-    owner.start()
-    owner.give_up(owner.true_time(point_ms))
+    choice = ["--point", point_ms] if recovery.has_several_histories(owner) else []
+    proposal = recovery.bring_back(owner, "--from", owner.backup, *choice)
+    if proposal["until_ms"] < point_ms:
+        raise Violation("backup", f"the status has named the backup of {point_ms}, but the recovery is {proposal}")
     owner.check_claim(UNUSED)

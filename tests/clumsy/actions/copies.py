@@ -103,7 +103,8 @@ def try_a_restore(owner: Owner) -> None:
     root: Path | None = owner.random.choice((owner.root, None))
     trial = owner.new_machine(name, spare_configuration(owner.root / name), root)
     owner.shell.run(f"mkdir {trial.root / name}")
-    if fault := restore(owner, trial, point_ms):
+    patience_seconds = owner.random.choice((None, owner.random.uniform(0.05, 0.8)))
+    if fault := restore(owner, trial, point_ms, patience_seconds):
         raise Violation("backup", fault)
     trial.configuration.places = owner.machine.configuration.places
     if refusal := trial.start_or_get_refusal():

@@ -3,6 +3,7 @@
 import time
 from pathlib import Path
 
+import recovery
 import remedies
 from claims import ANNOUNCE_SECONDS
 from machine import Configuration
@@ -138,7 +139,6 @@ def go_on_with_the_outdated_half(owner: Owner) -> None:
     disks = owner.random.sample(owner.disks, len(owner.disks))
     outdated, newer = disks[: len(disks) // 2], disks[len(disks) // 2 :]
     with owner.stopped():
-        parted = time.time()
         outdated_shelves = [take_out(owner, disk) for disk in outdated]
     owner.write(owner.random.choice((3, 12)))
     owner.halt()
@@ -146,11 +146,9 @@ def go_on_with_the_outdated_half(owner: Owner) -> None:
     for shelf, disk in zip(outdated_shelves, outdated, strict=True):
         put_in(owner, shelf, disk)
     refusal = owner.machine.start_or_get_refusal()
-    if not refusal or "--accept-outdated" not in refusal:
+    if not refusal or "cairn recover" not in refusal:
         raise Violation("guess", "the server does not ask before it goes on with disks that lack changes")
-    if refusal := owner.machine.start_or_get_refusal("--accept-outdated"):
-        raise Violation("start", f"the flag that the server has named does not help: {refusal}")
-    owner.give_up(parted)
+    recovery.bring_back(owner)
     owner.spoiled.update(newer)
     owner.write()
 

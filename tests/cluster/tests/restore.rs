@@ -209,7 +209,7 @@ fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_re
     assert_readable(&runtime, &cluster, &kept);
 
     let drain = json(&cluster, &["node", "drain", "storage-1"], 0);
-    assert!(drain["warnings"].to_string().contains("promote"), "{drain}");
+    assert!(drain["warnings"].to_string().contains("--real"), "{drain}");
     await_output("status", "`cairn recover --real`, and keep the old disks");
     assert_refused(
         &cluster.admin(&["metadata-group", "add", "--total=3"]),

@@ -56,7 +56,7 @@ class Servers(Case):
                     server.wait_for("readinessProbe", "ready" if name.startswith("dev") else "no-cluster")
                     server.wait_for("livenessProbe", "live")
                     self.assertNotIn("ignored an environment variable", server.log.read_text())
-                    self.assertNotIn("--accept-outdated", server.log.read_text())
+                    self.assertNotIn("`cairn recover`", server.log.read_text())
                     if lifecycle := server.container.get("lifecycle"):
                         stop = server.execute(*lifecycle["preStop"]["exec"]["command"])
                         self.assertEqual(stop.returncode, 0, stop.stderr)

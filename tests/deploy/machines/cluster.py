@@ -345,6 +345,36 @@ class Cluster(MachineTest):
             machine.shell("cairn-cluster wait")
             self.assert_stored(s3, "before-the-outage", content)
 
+    def test_10_then_lost_metadata_and_lost_disks_are_recovered(self) -> None:
+        recover, onto_new_machines = guide.commands("A cluster is down or gone", "emergencies.md")
+        recover = f"{recover.strip()} --yes --real"
+        self.assertNotIn("What to do", self.operate(recover))
+        content = self.put("before-the-loss")
+        self.operate(f"{ADMIN} backup now --wait")
+
+        def wipe(machines: list[Machine], directories: str) -> None:
+            for machine in self.three:
+                machine.shell(f"systemctl kill --signal KILL {UNITS}; systemctl stop {UNITS}")
+            for machine in machines:
+                machine.shell(f"find {directories} -mindepth 1 -delete")
+
+        def check(output: str) -> None:
+            self.assertIn("This is now the real store", output)
+            self.three[0].shell("cairn-cluster wait")
+            self.assert_stored(self.s3[0], "before-the-loss", content)
+
+        wipe(self.three[:2], "/var/lib/cairn-meta")
+        self.stop_at(recover, "Restored cluster")
+        check(self.operate(recover))
+
+        self.operate(f"{ADMIN} backup now --wait; echo BACKUPSECRET >backup.secret")
+        wipe(self.three[:2], "/var/lib/cairn-meta /mnt/cairn/disk?")
+        self.assertIn("only a backup helps", self.refusal(recover))
+        place = onto_new_machines.split("recover ~/new-cluster")[1].strip()
+        place = place.replace("https://s3.example.com", "http://workstation:9000")
+        check(self.operate(f"{recover} --point latest {place}"))
+        self.three[2].shell("ls /var/lib/cairn-meta/replaced/*/db /mnt/cairn/disk1/replaced/*/label")
+
     def test_11_all_problems_of_new_machines_are_listed_before_any_change(self) -> None:
         fourth, fifth = self.machines[3:5]
         fourth.boot()

@@ -54,6 +54,11 @@ class OneServer(MachineTest):
         """Runs the commands of a page that contain these texts."""
         cls.server.shell(SUDO + "".join(block(page, text) for text in texts))
 
+    def recover(self, heading, options=""):
+        """Runs the recovery of a section, with a yes to all questions."""
+        commands = block(EMERGENCIES, "sudo cairn recover", heading)
+        return self.server.shell(SUDO + commands.replace("cairn recover", f"cairn recover --yes --real {options}"))
+
     def assert_photo(self, client=CLIENT):
         self.server.shell(f"{client} cp s3://photos/photo - | cmp - photo")
 
@@ -78,23 +83,22 @@ class OneServer(MachineTest):
     def test_1_backup_is_restored_into_a_new_installation(self):
         self.server.shell("""
             cairn admin backup now --wait
-            cp -a /var/lib/cairn-state/master.key /etc/cairn .
+            install -m 600 /var/lib/cairn-state/master.key .
             dpkg --purge cairn; rm -rf /var/lib/cairn /var/lib/cairn-state /etc/cairn /mnt/disk?/cairn
             apt-get install -y ./cairn.deb
         """)
         self.follow(EMERGENCIES, "cairn setup --no-start")
-        self.server.shell(
-            SUDO + block(EMERGENCIES, "sudo install -b", heading="The machine is gone") + "cp -a cairn /etc"
-        )
-        restore = SUDO + block(EMERGENCIES, "sudo -u cairn cairn restore")
-        self.assertIn("as that user", self.server.attempt(restore.replace("sudo -u cairn", "")).stderr)
-        self.server.shell(f"{restore}systemctl start cairn; {WAIT}")
+        self.assertIn("needs root", self.server.attempt("runuser -u cairn -- cairn recover").stderr)
+        self.assertIn("This is now the real store", self.recover("The machine is gone"))
+        self.assertEqual(self.server.shell("find /mnt/disk?/cairn /var/lib/cairn-state/master.key ! -user cairn"), "")
         self.assert_photo()
 
     def test_2_disk_is_replaced(self):
         self.server.shell(f"systemctl stop cairn; rm -r /mnt/disk2/cairn; systemctl start cairn; {WAIT}")
         self.assert_photo()
-        self.follow(EMERGENCIES, "-m 700 /mnt/disk2/cairn", "admin disk replace", "admin repair")
+        # The container has no disk to mount there.
+        self.assertIn("add --new-disk", self.server.attempt("cairn recover --yes").stdout)
+        self.recover("A disk died", "--new-disk /mnt/disk2/cairn")
         self.wait_until_safe()
 
     def test_3_server_starts_without_a_directory_of_another_owner(self):
@@ -106,18 +110,21 @@ class OneServer(MachineTest):
     def test_4_metadata_is_restored(self):
         self.server.shell("systemctl stop cairn; rm -r /mnt/disk?/cairn/meta")
         self.assert_start_fails("none of the directories holds its metadata")
-        self.follow(EMERGENCIES, "restore-metadata --config /etc/cairn/cairn.toml")
-        self.server.shell(f"systemctl start cairn; {WAIT}")
-        self.follow(EMERGENCIES, "admin collector on")
+        self.server.shell("systemctl start cairn")
+        self.assertEqual(self.server.attempt("cairn recover").returncode, 2)
+        self.recover("The server does not start")
         self.assert_photo()
         self.wait_until_safe()
 
     def test_5_master_key_is_put_back(self):
         self.server.shell("systemctl stop cairn; rm /var/lib/cairn-state/master.key")
         self.assert_start_fails("this server cannot decrypt")
-        self.server.shell(SUDO + block(EMERGENCIES, "sudo install -b", heading="The key is lost"))
-        self.server.shell(f"systemctl start cairn; {WAIT}")
+        self.recover("The key is lost")
         self.assert_photo()
+
+        self.server.shell("rm /var/lib/cairn-state/master.key")
+        wait_until(lambda: "restart-blocked" in self.server.attempt("cairn admin status --json").stdout, "no key file")
+        self.server.shell("cairn recover --yes; cmp master.key /var/lib/cairn-state/master.key")
 
     def test_5_then_keys_are_rotated(self):
         keys = "cat /etc/cairn/root-keys.env; head -n 1 /var/lib/cairn-state/master.key"

@@ -157,7 +157,7 @@ fn one_directory_survives_a_damaged_table_and_then_the_loss_of_its_metadata() {
         run_until_exit(&options, TIMEOUT)
             .unwrap()
             .stderr
-            .contains("--from-disks")
+            .contains("cairn recover")
     );
     let right = fs::read(&key).unwrap();
     fs::remove_file(&key).unwrap();

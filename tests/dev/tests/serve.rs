@@ -17,6 +17,7 @@ mod media;
 mod modes;
 mod mounts;
 mod ordinary_bucket;
+mod recover;
 mod rotation;
 mod sleep;
 mod two_histories;

@@ -45,8 +45,9 @@ impl NewDirectories {
         self.mark(Marker::Clearing)?;
         for directory in self.all() {
             let aside = directory.join(REPLACED_FOLDER).join(name);
-            move_entries(directory, &aside, is_of_store)
-                .with_context(|| format!("cannot move the files in {} aside", directory.display()))?;
+            move_entries(directory, &aside, is_of_store).with_context(|| {
+                format!("cannot move the files in {} aside", directory.display())
+            })?;
         }
         // This stage allows the deletion of `meta`, so it follows the moves in all directories.
         self.mark(Marker::Begun)

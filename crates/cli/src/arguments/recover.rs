@@ -13,7 +13,10 @@ const SHOWN: [(&str, &str); 6] = [
         "Data directories of a server that you start yourself [default: those of the service]",
     ),
     ("config", "Configuration file of that server"),
-    ("meta_directory", "Directory of its metadata, if it has this option"),
+    (
+        "meta_directory",
+        "Directory of its metadata, if it has this option",
+    ),
     ("profile", "Its erasure profile, if it has this option"),
     ("console_address", "Address of its console, while it runs"),
     (
@@ -36,13 +39,13 @@ pub struct RecoverArguments {
     /// Show what has happened and what would be done, and change nothing.
     #[arg(long, help_heading = ANSWERS)]
     pub dry_run: bool,
-    /// Do what is proposed without asking. This does not answer whether the store is the real one.
+    /// Agree to what is proposed. This does not decide whether the store is the real one.
     #[arg(long, help_heading = ANSWERS)]
     pub yes: bool,
     /// Declare the store to be the real one. Never give this to a trial whose original is in use.
     #[arg(long, help_heading = ANSWERS)]
     pub real: bool,
-    /// Print the result as JSON, and ask nothing.
+    /// Print the result as JSON, and wait for no answer.
     #[arg(long, help_heading = ANSWERS)]
     pub json: bool,
     /// Go on with the store in this directory, rather than with another history or a backup.

@@ -13,6 +13,7 @@ const HABITS: &[(&[&str], &str)] = &[
     (&["version"], "--version"),
     (&["info"], "admin status"),
     (&["heal"], "admin repair"),
+    (&["recover"], "recover"),
     (&["policy", "attach"], "admin grant"),
     (&["policy"], "admin iam"),
     (&["group"], "admin iam"),

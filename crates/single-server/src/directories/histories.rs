@@ -229,9 +229,7 @@ impl<'a> Histories<'a> {
             sides.retain(|side| includes(named, side.roster));
         }
         let [side] = sides[..] else {
-            bail!(
-                "{name} is older than both histories: name another directory to keep"
-            );
+            bail!("{name} is older than both histories: name another directory to keep");
         };
         ensure!(
             self.suffices(&side),

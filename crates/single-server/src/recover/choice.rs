@@ -185,7 +185,8 @@ fn by_backup(facts: &Facts, wishes: &Wishes) -> Result<Way, Obstacle> {
 fn best_on_disks(facts: &Facts) -> Option<(Way, &MetadataState)> {
     let on_disks = facts.on_disks.found();
     let from_disks = on_disks.map(|state| (Way::RestoreFromDisks, state));
-    let is_overtaken = |copies: &[&MetadataCopy]| on_disks.is_some_and(|state| is_ahead(state, copies));
+    let is_overtaken =
+        |copies: &[&MetadataCopy]| on_disks.is_some_and(|state| is_ahead(state, copies));
     let voters = facts.intact_voters();
     let has_half = 2 * voters.len() >= facts.voter_count() && facts.refusal.is_none();
     let newest_voter = voters.iter().copied().max_by_key(|copy| copy.progress());
@@ -217,5 +218,6 @@ fn is_ahead(backup: &MetadataState, copies: &[&MetadataCopy]) -> bool {
     let states = || copies.iter().map(|copy| &copy.state);
     let mut groups = backup.last_indexes.iter().enumerate();
     states().all(|state| state.until_ms < backup.until_ms)
-        && groups.any(|(group, index)| states().all(|state| state.last_indexes.get(group) < Some(index)))
+        && groups
+            .any(|(group, index)| states().all(|state| state.last_indexes.get(group) < Some(index)))
 }

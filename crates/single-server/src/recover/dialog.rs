@@ -1,4 +1,4 @@
-//! Prints proposals, asks for the operator's answers, and collects the result for `--json`.
+//! Prints proposals, reads the operator's answers, and collects the result for `--json`.
 
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
@@ -36,8 +36,8 @@ pub(super) struct Report {
     kept: Vec<String>,
     /// Work that is left for the operator.
     open: Vec<String>,
-    /// Whether the store waits to be declared the real one; `None` if it has not run.
-    pub(super) is_quiet: Option<bool>,
+    /// Whether the store is known to be the real one; `None` if it has not run.
+    pub(super) is_real: Option<bool>,
     /// Number of versions that cannot be read; `None` if they were not counted.
     pub(super) unreadable_versions: Option<u64>,
 }
@@ -74,7 +74,8 @@ impl Proposal {
     }
 
     fn text(&self) -> String {
-        let section = |heading: &str, lines: &[String]| format!("{heading}:\n  {}", lines.join("\n  "));
+        let section =
+            |heading: &str, lines: &[String]| format!("{heading}:\n  {}", lines.join("\n  "));
         let mut parts = vec![
             section("What has happened", &self.findings),
             section("What to do", &self.steps),
@@ -84,7 +85,11 @@ impl Proposal {
         } else {
             section("What this loses", &self.losses)
         });
-        parts.extend(self.warnings.iter().map(|warning| format!("Warning: {warning}")));
+        parts.extend(
+            self.warnings
+                .iter()
+                .map(|warning| format!("Warning: {warning}")),
+        );
         parts.join("\n")
     }
 }
@@ -111,12 +116,15 @@ impl<'a> Dialog<'a> {
     /// Shows a proposal, and returns whether the operator agrees. After a first yes, only a loss needs another.
     pub(super) fn propose(&mut self, mut proposal: Proposal) -> Result<bool> {
         self.show(&proposal.text());
-        let is_implied = self.arguments.yes || (proposal.losses.is_empty() && self.agreed_count() > 0);
-        proposal.is_agreed = !self.arguments.dry_run && (is_implied || self.ask("Go on?")?);
+        let is_implied =
+            self.arguments.yes || (proposal.losses.is_empty() && self.agreed_count() > 0);
+        proposal.is_agreed = !self.arguments.dry_run && (is_implied || self.confirm("Go on?")?);
         let is_agreed = proposal.is_agreed;
         self.report.proposals.push(proposal);
         if !is_agreed {
-            self.leave_open("This was not done. To do it, run the command in a terminal, or with --yes.");
+            self.leave_open(
+                "This was not done. To do it, run the command in a terminal, or with --yes.",
+            );
         }
         Ok(is_agreed)
     }
@@ -127,8 +135,8 @@ impl<'a> Dialog<'a> {
         proposals.filter(|proposal| proposal.is_agreed).count()
     }
 
-    /// Asks a question in a terminal. Elsewhere, the answer is no.
-    pub(super) fn ask(&self, question: &str) -> Result<bool> {
+    /// Returns the answer to a question in a terminal. Elsewhere, the answer is no.
+    pub(super) fn confirm(&self, question: &str) -> Result<bool> {
         if self.arguments.json || !io::stdin().is_terminal() {
             return Ok(false);
         }
@@ -170,6 +178,10 @@ impl<'a> Dialog<'a> {
         if self.arguments.json {
             print(true, &self.report, String::new)?;
         }
-        Ok(if self.report.open.is_empty() { 0 } else { EXIT_OPEN })
+        Ok(if self.report.open.is_empty() {
+            0
+        } else {
+            EXIT_OPEN
+        })
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use cairn_admin::history::Promotion;
 use cairn_admin::restore::RestoreStatus;
-use cairn_admin_api::status::{ClusterStatus, ConsumerStatus, FindingKind};
+use cairn_admin_api::status::{ClusterStatus, ConsumerStatus, DiskStatus, FindingKind};
 use cairn_admin_api::units::{Time, counted};
 use cairn_runtime::SystemClock;
 use cairn_types::namespace::feed::ConsumerKind;
@@ -22,7 +22,11 @@ use super::wording;
 use crate::service::admin::LocalAdmin;
 
 /// Findings that only the operator's decision ends.
-const UNDECIDED: [FindingKind; 3] = [FindingKind::Quiet, FindingKind::OtherCopy, FindingKind::CollectorOff];
+const UNDECIDED: [FindingKind; 3] = [
+    FindingKind::Quiet,
+    FindingKind::OtherCopy,
+    FindingKind::CollectorOff,
+];
 
 /// Time for which replication may take to catch up, before the collector is left off.
 const REPLICATION_TIMEOUT: Duration = Duration::from_mins(1);
@@ -40,11 +44,15 @@ struct Counts {
 }
 
 /// Ends the recovery of a server on this machine.
-pub(super) fn on_server(server: &Server<'_>, admin: &LocalAdmin, dialog: &mut Dialog<'_>) -> Result<()> {
-    if dialog.is_uneventful() && server.arguments.from.is_some() {
-        dialog.show("The backup is not used. To restore it in place of this store, add --point latest.");
-    }
+pub(super) fn on_server(
+    server: &Server<'_>,
+    admin: &LocalAdmin,
+    dialog: &mut Dialog<'_>,
+) -> Result<()> {
     let status = admin.status()?;
+    if dialog.is_uneventful() && server.arguments.from.is_some() && !has(&status, &UNDECIDED) {
+        dialog.show(wording::UNUSED_BACKUP);
+    }
     replace_disks(server, admin, &status, dialog)?;
     settle(admin, &status, dialog)
 }
@@ -57,7 +65,9 @@ pub(super) fn without_files(admin: &LocalAdmin, dialog: &mut Dialog<'_>) -> Resu
     )?;
     if has(&status, &[FindingKind::Restoring]) {
         if dialog.arguments.dry_run {
-            dialog.leave_open("The objects are being restored. Without --dry-run, this command waits for that.");
+            dialog.leave_open(
+                "The objects are being restored. Without --dry-run, this command waits for that.",
+            );
             return Ok(());
         }
         // The count of the objects below shows what the backup has lacked.
@@ -78,19 +88,29 @@ fn replace_disks(
     let Some(own) = &status.server else {
         return Ok(());
     };
-    let present = own.directories.iter().filter(|directory| directory.is_present);
-    let present: Vec<_> = present.map(|directory| Path::new(&directory.path)).collect();
-    for disk in status.disks.iter().filter(|disk| !disk.is_in_service() && !disk.is_replaced()) {
-        let directory = own.directory_of(disk.disk);
-        if directory.is_some_and(|directory| directory.other_history.is_some()) {
+    let present = own
+        .directories
+        .iter()
+        .filter(|directory| directory.is_present);
+    let present: Vec<_> = present
+        .map(|directory| Path::new(&directory.path))
+        .collect();
+    let lost = status
+        .disks
+        .iter()
+        .filter(|disk| !disk.is_in_service() && !disk.is_replaced());
+    for disk in lost {
+        let name = match own.directory_of(disk.disk) {
+            Some(directory) if directory.other_history.is_some() => continue,
+            Some(directory) => directory.new_path.as_deref().unwrap_or(&directory.path),
+            None => disk.recorded_path.strip_suffix("/disk").unwrap_or_default(),
+        };
+        let path = Path::new(name);
+        let has_successor = |other: &DiskStatus| other.is_in_service() && other.directory == name;
+        if name.is_empty() || status.disks.iter().any(has_successor) {
             continue;
         }
-        let new_path = directory.and_then(|directory| directory.new_path.as_ref());
-        let name = new_path.unwrap_or(&disk.directory);
-        let path = Path::new(name);
-        if name.is_empty() {
-            dialog.leave_open(&format!("The disk {} is lost: see `cairn admin status`.", disk.disk));
-        } else if !is_new_disk(path, &present, server.arguments) {
+        if !is_new_disk(path, &present, server.arguments) {
             dialog.leave_open(&format!(
                 "The disk of {name} is not in service. Mount it again, or mount an empty one there and repeat this \
                  command. For an empty directory without a disk of its own, add --new-disk {name}."
@@ -98,26 +118,28 @@ fn replace_disks(
         } else if dialog.propose(wording::replace_disk(path))? {
             server.create_directory(path)?;
             let old = disk.disk.to_string();
-            admin.query::<IgnoredAny>(&["admin", "disk", "replace", &old, "--path", name, "--json"])?;
+            admin.query::<IgnoredAny>(&[
+                "admin", "disk", "replace", &old, "--path", name, "--json",
+            ])?;
             dialog.show("The disk is replaced. `cairn admin repair --wait` follows the rebuild.");
         }
     }
     Ok(())
 }
 
-/// Checks the objects of a store that has gone back in time, and asks whether it is the real one.
+/// Checks the objects of a store that has gone back in time, and lets the operator decide whether it is the real one.
 fn settle(admin: &LocalAdmin, status: &ClusterStatus, dialog: &mut Dialog<'_>) -> Result<()> {
     let arguments = dialog.arguments;
     let has_changed = dialog.agreed_count() > 0;
     let is_open = has(status, &UNDECIDED);
     if !is_open && !has_changed && !arguments.real {
-        dialog.report.is_quiet = Some(false);
+        dialog.report.is_real = Some(true);
         report_rest(status, dialog);
         return Ok(());
     }
     let promotion: Promotion = admin.query(&PREVIEW)?;
-    dialog.report.is_quiet = Some(promotion.was_quiet);
     let is_open = is_open || promotion.was_quiet || promotion.is_collector_off;
+    dialog.report.is_real = Some(!is_open);
     if !is_open && has_changed {
         dialog.show("Recovered.");
         return Ok(());
@@ -126,10 +148,13 @@ fn settle(admin: &LocalAdmin, status: &ClusterStatus, dialog: &mut Dialog<'_>) -
         count_objects(admin, dialog);
     }
     let restore: Option<RestoreStatus> = admin.query(&["admin", "restore", "--json"]).ok();
-    dialog.show(&effects(&promotion, restore.and_then(|restore| restore.source).as_deref()));
+    dialog.show(&effects(
+        &promotion,
+        restore.and_then(|restore| restore.source).as_deref(),
+    ));
     if arguments.dry_run {
         dialog.leave_open("This was not decided.");
-    } else if arguments.real || (!arguments.yes && dialog.ask("Is this now the real store?")?) {
+    } else if arguments.real || (!arguments.yes && dialog.confirm("Is this now the real store?")?) {
         make_real(admin, &promotion, dialog)?;
     } else {
         dialog.show("Until then, it serves reads and writes. To decide, repeat this command, or add --real.");
@@ -146,7 +171,9 @@ fn report_rest(status: &ClusterStatus, dialog: &mut Dialog<'_>) {
         dialog.show("The store is healthy. There is nothing to recover.");
     } else {
         let problems = status.problems.join("\n  ");
-        dialog.leave_open(&format!("The store runs, with problems that need other steps:\n  {problems}"));
+        dialog.leave_open(&format!(
+            "The store runs, with problems that need other steps:\n  {problems}"
+        ));
     }
 }
 
@@ -157,7 +184,9 @@ fn count_objects(admin: &LocalAdmin, dialog: &mut Dialog<'_>) {
             dialog.report.unreadable_versions = Some(counts.unreadable_versions);
             let versions = counted(counts.versions, "version");
             if counts.unreadable_versions == 0 {
-                dialog.show(&format!("The store has {versions} of objects, and none lacks its data."));
+                dialog.show(&format!(
+                    "The store has {versions} of objects, and none lacks its data."
+                ));
             } else {
                 dialog.leave_open(&format!(
                     "The data of {} of {versions} is lost. `cairn admin fsck` names them.",
@@ -172,32 +201,59 @@ fn count_objects(admin: &LocalAdmin, dialog: &mut Dialog<'_>) {
 /// Describes what the real store does. `source` is the place from which the store was last restored.
 fn effects(promotion: &Promotion, source: Option<&str>) -> String {
     let mut work = Vec::new();
-    work.extend(promotion.backup.iter().map(|place| format!("write backups to {place}, and delete old ones there")));
+    work.extend(
+        promotion
+            .backup
+            .iter()
+            .map(|place| format!("write backups to {place}, and delete old ones there")),
+    );
     let buckets = promotion.lifecycle_buckets.iter();
-    work.extend(buckets.map(|name| format!("apply the lifecycle rules of bucket {name}, which may delete objects")));
-    work.extend(promotion.tiers.iter().map(|name| format!("write to and delete from the tier {name}")));
-    work.extend(promotion.consumers.iter().map(|consumer| format!("go on with the {}", consumer.subject())));
+    work.extend(buckets.map(|name| {
+        format!("apply the lifecycle rules of bucket {name}, which may delete objects")
+    }));
+    work.extend(
+        promotion
+            .tiers
+            .iter()
+            .map(|name| format!("write to and delete from the tier {name}")),
+    );
+    work.extend(
+        promotion
+            .consumers
+            .iter()
+            .map(|consumer| format!("go on with the {}", consumer.subject())),
+    );
     if promotion.is_collector_off {
         work.push("remove the data of the objects that were given up, for good".to_owned());
     }
     work.push("send alerts, and abort forgotten uploads".to_owned());
-    let mut lines = vec![format!("Only as the real store does it:\n  {}", work.join("\n  "))];
+    let mut lines = vec![format!(
+        "Only as the real store does it:\n  {}",
+        work.join("\n  ")
+    )];
     if let Some(place) = &promotion.backup {
         lines.push(format!(
             "Any other copy that uses {place} then stops its backups. So a trial must not become the real store. To keep \
              it as a store of its own, first run `cairn admin config set backup.destination=PLACE`."
         ));
-        if let Some(source) = source.filter(|source| source != place) {
+        if let Some(source) =
+            source.filter(|source| !place.starts_with(source.trim_end_matches('/')))
+        {
             lines.push(format!(
                 "Warning: the store was restored from {source}. If its backups belong there now, set backup.destination."
             ));
         }
     }
     if let Some(time_ms) = promotion.original_active_ms {
-        lines.push(format!("Warning: the original was in use at {}. Make sure that it has stopped.", Time(time_ms)));
+        lines.push(format!(
+            "Warning: the original was in use at {}. Make sure that it has stopped.",
+            Time(time_ms)
+        ));
     }
     if let Some(other) = &promotion.displaced {
-        lines.push(format!("Warning: {other} is the real one so far, and may have uploads that this one lacks."));
+        lines.push(format!(
+            "Warning: {other} is the real one so far, and may have uploads that this one lacks."
+        ));
     }
     lines.join("\n")
 }
@@ -205,7 +261,7 @@ fn effects(promotion: &Promotion, source: Option<&str>) -> String {
 /// Promotes the store, and then switches its collector on.
 fn make_real(admin: &LocalAdmin, promotion: &Promotion, dialog: &mut Dialog<'_>) -> Result<()> {
     admin.query::<IgnoredAny>(&["admin", "promote", "--json"])?;
-    dialog.report.is_quiet = Some(false);
+    dialog.report.is_real = Some(true);
     dialog.show("This is now the real store.");
     if !promotion.is_collector_off {
         return Ok(());
@@ -213,17 +269,29 @@ fn make_real(admin: &LocalAdmin, promotion: &Promotion, dialog: &mut Dialog<'_>)
     // With the collector on, lifecycle rules delete objects, and do not wait until those are replicated.
     let clock = SystemClock::shared();
     let deadline = clock.monotonic() + REPLICATION_TIMEOUT;
-    let is_behind = |consumer: &ConsumerStatus| consumer.kind == ConsumerKind::Replication && consumer.pending_changes > 0;
-    while admin.query::<Promotion>(&PREVIEW)?.consumers.iter().any(is_behind) {
+    let is_behind = |consumer: &ConsumerStatus| {
+        consumer.kind == ConsumerKind::Replication && consumer.pending_changes > 0
+    };
+    while admin
+        .query::<Promotion>(&PREVIEW)?
+        .consumers
+        .iter()
+        .any(is_behind)
+    {
         if clock.monotonic() > deadline {
             dialog.leave_open("Replication is behind, so nothing is deleted yet. Repeat this command when it has caught up.");
             return Ok(());
         }
         std::thread::sleep(POLL_INTERVAL);
     }
-    admin.query::<IgnoredAny>(&["admin", "collector", "on", "--json"]).map(drop)
+    admin
+        .query::<IgnoredAny>(&["admin", "collector", "on", "--json"])
+        .map(drop)
 }
 
 fn has(status: &ClusterStatus, kinds: &[FindingKind]) -> bool {
-    status.findings.iter().any(|finding| finding.is_among(kinds))
+    status
+        .findings
+        .iter()
+        .any(|finding| finding.is_among(kinds))
 }

@@ -15,14 +15,17 @@ use cairn_types::id::{ClusterId, DiskId};
 
 use super::choice::{self, Wishes};
 use super::facts::{
-    Backup, CopyHealth, DirectoryFacts, DirectoryState, Facts, Lookup, MetadataCopy, MetadataState, StoreContents,
+    Backup, CopyHealth, DirectoryFacts, DirectoryState, Facts, Lookup, MetadataCopy, MetadataState,
+    StoreContents,
 };
 use super::keys::MasterKeys;
 use super::new_disks::is_new_disk;
 use super::place::Place;
+use super::restoring;
 use super::server::Server;
-use crate::directories::{Directories, Directory, HistorySide, Presence, find_histories, has_entries};
-use crate::restore::new_directories;
+use crate::directories::{
+    Directories, Directory, HistorySide, Presence, find_histories, has_entries,
+};
 use crate::service::checks::shared_disk;
 
 /// Parts of the errors that show a fault of the machine, and nothing about the copy that was being read.
@@ -49,7 +52,11 @@ pub(super) struct Examination {
 
 impl Examination {
     /// Examines the server. `refusal` is the message of a start that has failed after an earlier examination.
-    pub(super) fn make(server: &Server<'_>, wishes: &Wishes, refusal: Option<String>) -> Result<Self> {
+    pub(super) fn make(
+        server: &Server<'_>,
+        wishes: &Wishes,
+        refusal: Option<String>,
+    ) -> Result<Self> {
         cairn_startup::system::open_files::raise();
         let config = &server.config;
         let mut this = Self {
@@ -63,7 +70,7 @@ impl Examination {
             stopped: None,
             cluster: None,
         };
-        if new_directories(config).are_unfinished() {
+        if restoring::is_under_way(server) {
             this.facts.contents = StoreContents::UnfinishedRestore;
         } else if let Some(histories) = find_histories(config)? {
             this.facts.contents = StoreContents::Store;
@@ -95,10 +102,21 @@ impl Examination {
         choice::rank_histories(&mut histories);
         let best = histories.first().map(|side| side.path.clone());
         let kept = wishes.kept.as_ref().or(best.as_ref());
-        let directories = Directories::discover_keeping(&server.config, kept.map(PathBuf::as_path))?;
-        self.present = directories.of_own_history().map(|one| one.path.clone()).collect();
-        if let Some(kept) = wishes.kept.as_ref().filter(|kept| !self.present.contains(kept)) {
-            bail!("--keep names {}, which has no files of this store", kept.display());
+        let directories =
+            Directories::discover_keeping(&server.config, kept.map(PathBuf::as_path))?;
+        self.present = directories
+            .of_own_history()
+            .map(|one| one.path.clone())
+            .collect();
+        if let Some(kept) = wishes
+            .kept
+            .as_ref()
+            .filter(|kept| !self.present.contains(kept))
+        {
+            bail!(
+                "--keep names {}, which has no files of this store",
+                kept.display()
+            );
         }
         if histories.len() > 1 {
             histories.sort_by_key(|side| !self.present.contains(&side.path));
@@ -115,21 +133,26 @@ impl Examination {
             }
         }
         self.facts.directories = describe_directories(server, &expected);
-        let responsive = || directories.responsive().map(Directory::disk_path);
-        let labels: Vec<_> = responsive().filter_map(|disk| cairn_storage::identify(&disk).ok()?).collect();
+        let responsive = directories.responsive().map(Directory::disk_path);
+        let labels: Vec<_> = responsive
+            .filter_map(|disk| cairn_storage::identify(&disk).ok()?)
+            .collect();
         let disks: BTreeSet<_> = labels.iter().map(|(_, _, disk)| *disk).collect();
         self.cluster = labels.first().map(|(cluster, ..)| *cluster);
         if !labels.is_empty() {
             self.stopped = Some(StoppedServer::lock(&self.present, |_| Ok(()))?);
         }
-        let with_keys = server.config.data_directories().iter().chain(&self.present);
-        self.keys = MasterKeys::find(server, &Vec::from_iter(with_keys.cloned()));
+        self.keys = MasterKeys::find(
+            server,
+            &[server.config.data_directories(), &self.present].concat(),
+        );
         self.read_copies(&disks)?;
         let voters = self.facts.intact_voters();
         let running: BTreeSet<_> = voters.iter().map(|copy| copy.node).collect();
         let count = self.facts.voter_count();
-        self.facts.is_doubted =
-            count > 0 && 2 * running.len() >= count && directories.doubts(&running, 2 * running.len() == count);
+        self.facts.is_doubted = count > 0
+            && 2 * running.len() >= count
+            && directories.doubts(&running, 2 * running.len() == count);
         self.read_disks(&disks)
     }
 
@@ -145,7 +168,9 @@ impl Examination {
                 Ok(survey) => {
                     let copy = describe_copy(directory, &survey, disks);
                     let settings = record(&survey, cairn_settings::RECORD);
-                    stored.extend(settings.map(|settings| (copy.progress(), Place::stored(settings))));
+                    stored.extend(
+                        settings.map(|settings| (copy.progress(), Place::stored(settings))),
+                    );
                     self.cluster = Some(survey.topology.cluster);
                     self.facts.copies.push(copy);
                 }
@@ -193,7 +218,9 @@ impl Examination {
         let Some(place) = self.place.destination.clone() else {
             return Lookup::Skipped;
         };
-        let source = self.place.source(server, &self.keys, server.arguments.point.as_deref());
+        let source = self
+            .place
+            .source(server, &self.keys, server.arguments.point.as_deref());
         match source.and_then(|source| block_on(source.preview())?) {
             Ok(point) => Lookup::Found(Backup {
                 is_of_other_store: self.cluster.is_some_and(|own| own != point.cluster),
@@ -211,7 +238,11 @@ impl Examination {
 fn describe_directories(server: &Server<'_>, directories: &[Directory]) -> Vec<DirectoryFacts> {
     // A directory that hangs must not be touched.
     let responds = |directory: &&Directory| directory.presence != Presence::Unresponsive;
-    let paths: Vec<_> = directories.iter().filter(responds).map(|one| one.path.as_path()).collect();
+    let paths: Vec<_> = directories
+        .iter()
+        .filter(responds)
+        .map(|one| one.path.as_path())
+        .collect();
     let describe = |directory: &Directory| DirectoryFacts {
         path: directory.path.clone(),
         is_for_metadata: directory.is_for_metadata,
@@ -226,10 +257,16 @@ fn describe_directories(server: &Server<'_>, directories: &[Directory]) -> Vec<D
     directories.iter().map(describe).collect()
 }
 
-fn describe_copy(directory: &Path, survey: &ReplicaSurvey, disks: &BTreeSet<DiskId>) -> MetadataCopy {
+fn describe_copy(
+    directory: &Path,
+    survey: &ReplicaSurvey,
+    disks: &BTreeSet<DiskId>,
+) -> MetadataCopy {
     let salvage = &survey.salvage;
     let holes = salvage.remaining_damage.iter();
-    let mut losses: Vec<_> = holes.map(|reason| format!("some entries stay unreadable ({reason})")).collect();
+    let mut losses: Vec<_> = holes
+        .map(|reason| format!("some entries stay unreadable ({reason})"))
+        .collect();
     let health = if survey.is_intact {
         CopyHealth::Intact
     } else if losses.is_empty() {
@@ -240,7 +277,8 @@ fn describe_copy(directory: &Path, survey: &ReplicaSurvey, disks: &BTreeSet<Disk
     if salvage.has_lost_changes() {
         losses.push("the copy has had later changes, which cannot be read".to_owned());
     }
-    let plan = record(survey, PLAN_RECORD).filter(|_| survey.topology.maintenance.controls.is_quiet);
+    let plan =
+        record(survey, PLAN_RECORD).filter(|_| survey.topology.maintenance.controls.is_quiet);
     let plan: Option<RestorePlan> = plan.and_then(|json| serde_json::from_slice(json).ok());
     MetadataCopy {
         directory: directory.to_owned(),

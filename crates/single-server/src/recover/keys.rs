@@ -64,7 +64,9 @@ mod tests {
     #[test]
     fn copy_extends_the_keys_of_its_store_and_replaces_others() {
         let keys = [(); 3].map(|()| MasterKey::generate());
-        let pick = |indexes: &[usize]| Vec::from_iter(indexes.iter().map(|index| keys[*index].clone()));
+        let pick = |indexes: &[usize]| -> Vec<MasterKey> {
+            indexes.iter().map(|index| keys[*index].clone()).collect()
+        };
         let cases: [[&[usize]; 3]; 5] = [
             [&[0], &[], &[0]],
             [&[], &[1], &[1]],

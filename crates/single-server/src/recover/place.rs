@@ -84,7 +84,12 @@ impl Place {
     }
 
     /// Returns the backup at this place. Does not access the place.
-    pub(super) fn source(&self, server: &Server<'_>, keys: &MasterKeys, point: Option<&str>) -> Result<RestoreSource> {
+    pub(super) fn source(
+        &self,
+        server: &Server<'_>,
+        keys: &MasterKeys,
+        point: Option<&str>,
+    ) -> Result<RestoreSource> {
         let show = Dialog::printer(server.arguments);
         restore::source(&self.config(server), keys.ring.as_ref(), point, show)
     }

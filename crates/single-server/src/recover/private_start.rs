@@ -30,22 +30,34 @@ impl PrivateServer {
         options.push(format!("--console-address={console}").into());
         let program = with_own_keys(server);
         let mut command = program.command();
-        command.args(["serve", "--for-recovery"]).args(&options).args(flags);
+        command
+            .args(["serve", "--for-recovery"])
+            .args(&options)
+            .args(flags);
         if server.is_service() {
             command.current_dir("/");
         } else {
             command.args(typed_options(server));
         }
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped());
         let process = server.act(|| command.spawn().context("cannot run `cairn serve`"))?;
         let admin = LocalAdmin { program, options };
         let mut this = Self { process, admin };
-        let log = this.process.stderr.take().context("the server has no log")?;
+        let log = this
+            .process
+            .stderr
+            .take()
+            .context("the server has no log")?;
         let reader = thread::spawn(|| last_error(log));
         while !this.admin.is_ready() {
             if let Some(status) = this.process.try_wait()? {
                 let message = reader.join().ok().flatten();
-                return Ok(Err(message.unwrap_or_else(|| format!("it has ended with {status}"))));
+                return Ok(Err(
+                    message.unwrap_or_else(|| format!("it has ended with {status}"))
+                ));
             }
             thread::sleep(READY_INTERVAL);
         }
@@ -63,7 +75,10 @@ impl Drop for PrivateServer {
 /// Returns this program with the variables of the server, but with random root keys.
 fn with_own_keys(server: &Server<'_>) -> OwnProgram {
     let mut variables = vec![
-        ("CAIRN_ROOT_ACCESS_KEY", format!("recover{:08x}", random::u32())),
+        (
+            "CAIRN_ROOT_ACCESS_KEY",
+            format!("recover{:08x}", random::u32()),
+        ),
         ("CAIRN_ROOT_SECRET_KEY", format!("{:032x}", random::u128())),
         ("CAIRN_ROOT_ACCESS_KEY_FILE", String::new()),
         ("CAIRN_ROOT_SECRET_KEY_FILE", String::new()),
@@ -72,7 +87,9 @@ fn with_own_keys(server: &Server<'_>) -> OwnProgram {
         variables.push(("CAIRN_CLUSTER_REPLACE_LOST_MASTER_KEY", "true".to_owned()));
     }
     let mut program = server.program();
-    let owned = variables.into_iter().map(|(name, value)| (name.to_owned(), value));
+    let owned = variables
+        .into_iter()
+        .map(|(name, value)| (name.to_owned(), value));
     program.variables.extend(owned);
     program
 }
@@ -82,22 +99,24 @@ fn typed_options(server: &Server<'_>) -> Vec<OsString> {
     let typed = &server.arguments.server;
     let mut options: Vec<OsString> = Vec::new();
     for directory in &typed.meta_directory {
-        options.extend(["--meta-directory".into(), directory.into()]);
+        options.extend([OsString::from("--meta-directory"), directory.into()]);
     }
     if let Some(file) = &typed.master_key_file {
-        options.extend(["--master-key-file".into(), file.into()]);
+        options.extend([OsString::from("--master-key-file"), file.into()]);
     }
     if let Some(profile) = &typed.profile {
-        options.extend(["--profile".into(), profile.into()]);
+        options.extend([OsString::from("--profile"), profile.into()]);
     }
     options.push("--".into());
-    options.extend(typed.directories.iter().map(Into::into));
+    options.extend(typed.directories.iter().map(OsString::from));
     options
 }
 
 /// Reads a log to its end, and returns the error with which the process has ended.
 fn last_error(log: ChildStderr) -> Option<String> {
     let lines = BufReader::new(log).split(b'\n').map_while(Result::ok);
-    let errors = lines.filter_map(|line| Some(String::from_utf8_lossy(line.strip_prefix(b"cairn: ")?).into_owned()));
+    let errors = lines.filter_map(|line| {
+        Some(String::from_utf8_lossy(line.strip_prefix(b"cairn: ")?).into_owned())
+    });
     errors.last()
 }

@@ -17,30 +17,47 @@ pub(super) fn run(way: &Way, examination: &Examination) -> Result<Vec<PathBuf>> 
         Way::Salvage(directory) => {
             let meta = directory.join("meta");
             let aside = Salvage::prepare(&meta).and_then(Salvage::install);
-            Ok(vec![aside.with_context(|| format!("cannot mend {}", meta.display()))?])
+            Ok(vec![aside.with_context(|| {
+                format!("cannot mend {}", meta.display())
+            })?])
         }
         Way::RestoreCopy(directory) => {
             let meta = directory.join("meta");
-            let draft = MetadataDraft::from_replica(&new_target(&meta, String::new(), String::new()))?;
-            let others = examination.present.iter().filter(|other| *other != directory);
+            let draft =
+                MetadataDraft::from_replica(&new_target(&meta, String::new(), String::new()))?;
+            let others = examination
+                .present
+                .iter()
+                .filter(|other| *other != directory);
             let others = others.map(|other| other.join("meta"));
             install(draft, others.filter(|other| has_database(other)))
         }
         Way::RestoreFromDisks => {
             let stopped = examination.stopped.as_ref().context("no disk is left")?;
-            let ring = examination.keys.ring.clone().context("there is no master key")?;
+            let ring = examination
+                .keys
+                .ring
+                .clone()
+                .context("there is no master key")?;
             let draft = block_on(stopped.draft(ring, examination.cluster))??;
             install(draft, stopped.superseded_replicas())
         }
-        Way::Start | Way::AcceptOutdated(_) | Way::RestoreBackup | Way::ContinueRestore => Ok(Vec::new()),
+        Way::Start | Way::AcceptOutdated(_) | Way::RestoreBackup | Way::ContinueRestore => {
+            Ok(Vec::new())
+        }
     }
 }
 
 /// Installs a draft, and moves the `superseded` replicas aside. After an interruption, the next start moves the rest.
-fn install(draft: MetadataDraft, superseded: impl Iterator<Item = PathBuf>) -> Result<Vec<PathBuf>> {
+fn install(
+    draft: MetadataDraft,
+    superseded: impl Iterator<Item = PathBuf>,
+) -> Result<Vec<PathBuf>> {
     let mut kept = Vec::from_iter(draft.finish(Outcome::InstallDespiteLoss)?.former_files);
     for meta in superseded {
-        kept.push(move_aside(&meta).with_context(|| format!("cannot move {} aside", meta.display()))?);
+        kept.push(
+            move_aside(&meta).with_context(|| format!("cannot move {} aside", meta.display()))?,
+        );
     }
     Ok(kept)
 }

@@ -23,7 +23,7 @@ use crate::directories::is_of_store;
 use crate::restore::{for_restore, into_directories, new_directories};
 
 /// File in each configured directory with the `RestoreOrder`. It counts only beside the marker of a restore.
-const ORDER_FILE: &str = "restore-unfinished.order";
+pub(super) const ORDER_FILE: &str = "restore-unfinished.order";
 
 /// Details of a restore that came from the former store, and that a repeated command therefore cannot find again.
 #[derive(Default, Serialize, Deserialize)]
@@ -38,14 +38,29 @@ struct RestoreOrder {
     folder: String,
 }
 
+/// Whether a restore into the directories has begun, and not ended. Blocks.
+pub(super) fn is_under_way(server: &Server<'_>) -> bool {
+    let mut directories = new_directories(&server.config);
+    directories.data.extend(RestoreOrder::read(server).added);
+    directories.are_unfinished()
+}
+
 /// Begins or continues the restore. Returns the folders with the former store. Blocks.
-pub(super) fn run(examination: Examination, server: &Server<'_>, dialog: &mut Dialog<'_>) -> Result<Vec<PathBuf>> {
-    let order = RestoreOrder::new(&examination, server).unwrap_or_else(|| RestoreOrder::read(server));
+pub(super) fn run(
+    examination: Examination,
+    server: &Server<'_>,
+    dialog: &mut Dialog<'_>,
+) -> Result<Vec<PathBuf>> {
+    let order =
+        RestoreOrder::new(&examination, server).unwrap_or_else(|| RestoreOrder::read(server));
     let order = RestoreOrder {
         place: examination.place.clone().or(order.place),
         ..order
     };
-    let all: Vec<_> = server.configured_directories().chain(&order.added).collect();
+    let all: Vec<_> = server
+        .configured_directories()
+        .chain(&order.added)
+        .collect();
     for directory in &all {
         server.create_directory(directory)?;
     }
@@ -53,9 +68,13 @@ pub(super) fn run(examination: Examination, server: &Server<'_>, dialog: &mut Di
     drop(examination);
     if missing_blobs > 0 {
         let lacking = objects_or_parts(missing_blobs);
-        dialog.leave_open(&format!("The backup lacks {lacking}. `cairn admin fsck` names the objects."));
+        dialog.leave_open(&format!(
+            "The backup lacks {lacking}. `cairn admin fsck` names the objects."
+        ));
     }
-    let folders = all.iter().map(|path| path.join(REPLACED_FOLDER).join(&order.folder));
+    let folders = all
+        .iter()
+        .map(|path| path.join(REPLACED_FOLDER).join(&order.folder));
     Ok(folders.filter(|folder| folder.exists()).collect())
 }
 
@@ -63,32 +82,53 @@ impl RestoreOrder {
     /// Returns the order for the backup that the examination has found; `None` if a restore is under way.
     fn new(examination: &Examination, server: &Server<'_>) -> Option<Self> {
         let facts = &examination.facts;
-        let usable = facts.directories.iter().filter(|one| one.state != DirectoryState::Missing);
+        let usable = facts
+            .directories
+            .iter()
+            .filter(|one| one.state != DirectoryState::Missing);
         let is_added = |path: &PathBuf| server.configured_directories().all(|own| own != path);
         Some(Self {
             place: examination.place.clone(),
             point: Some(facts.backup.found()?.point.number),
-            added: usable.map(|one| one.path.clone()).filter(is_added).collect(),
-            folder: Time(SystemClock::shared().now().as_millis()).to_string().replace(':', ""),
+            added: usable
+                .map(|one| one.path.clone())
+                .filter(is_added)
+                .collect(),
+            folder: Time(SystemClock::shared().now().as_millis())
+                .to_string()
+                .replace(':', ""),
         })
     }
 
     /// Reads the order of the restore that is under way. One that `cairn restore` has begun has an empty order.
     fn read(server: &Server<'_>) -> Self {
-        let read = |directory: &PathBuf| serde_json::from_slice(&fs::read(directory.join(ORDER_FILE)).ok()?).ok();
-        server.configured_directories().find_map(read).unwrap_or_default()
+        let read = |directory: &PathBuf| {
+            serde_json::from_slice(&fs::read(directory.join(ORDER_FILE)).ok()?).ok()
+        };
+        server
+            .configured_directories()
+            .find_map(read)
+            .unwrap_or_default()
     }
 
     /// Returns the number of blobs that the backup lacks.
     fn carry_out(&self, server: &Server<'_>, keys: &MasterKeys) -> Result<u64> {
         let point = self.point.map(|number| number.to_string());
-        let source = self.place.source(server, keys, point.as_deref().or(server.arguments.point.as_deref()))?;
+        let source = self.place.source(
+            server,
+            keys,
+            point.as_deref().or(server.arguments.point.as_deref()),
+        )?;
         let mut config = self.place.config(server);
         config.set_data_directories([config.data_directories(), &self.added].concat());
         config.cluster.master_key_file.clear();
         let config = for_restore(config)?;
         let secrets = secrets_with(&source.keys, &config)?;
-        let files = || server.configured_directories().map(|directory| directory.join(ORDER_FILE));
+        let files = || {
+            server
+                .configured_directories()
+                .map(|directory| directory.join(ORDER_FILE))
+        };
         if self.point.is_some() {
             for file in files() {
                 let written = atomic_file::write(&file, 0o600, serde_json::to_vec(self)?);
@@ -111,8 +151,12 @@ impl RestoreOrder {
 
 /// Returns secrets that have these master keys, and that write no key file.
 fn secrets_with(ring: &KeyRing, config: &Config) -> Result<Secrets> {
-    let lines: Vec<_> = ring.keys().iter().map(|key| key.to_text().expose().clone()).collect();
-    let environment = Environment::from_pairs(&[("CAIRN_MASTER_KEY", &lines.join("\n"))]);
+    let lines: Vec<_> = ring
+        .keys()
+        .iter()
+        .map(|key| key.to_text().expose().clone())
+        .collect();
+    let environment = Environment::from_pairs(&[("CAIRN_MASTER_KEY", lines.join("\n").as_str())]);
     // Nothing listens, so the root keys do not matter.
     let root = RootKeys::of_dev(config, &environment, &Aliases::default())?;
     Secrets::configured(root, config, &environment)

@@ -74,23 +74,38 @@ impl<'a> Server<'a> {
         if is_elsewhere && !is_named {
             return Ok(None);
         }
-        let installed = Some(PathBuf::from(CONFIG_FILE)).filter(|file| options.directories.is_empty() && file.exists());
+        let installed = Some(PathBuf::from(CONFIG_FILE))
+            .filter(|file| options.directories.is_empty() && file.exists());
         let file = options.config.clone().or_else(|| installed.clone());
         if installed.is_some() && file == installed && system::is_installed() {
             return Self::service(arguments).map(Some);
         }
-        if !Config::load(file.as_deref(), &environment)?.cluster.members.is_empty() {
+        if !Config::load(file.as_deref(), &environment)?
+            .cluster
+            .members
+            .is_empty()
+        {
             return Ok(None);
         }
         let options = ServerArguments {
             config: file.clone(),
             ..options.clone()
         };
-        match load_for_serve(&options, &environment) {
-            Ok(config) => Self::new(arguments, config, environment, file).map(Some),
-            Err(error) if is_named => Err(error),
-            Err(_) => Ok(None),
-        }
+        let config = load_for_serve(&options, &environment);
+        // The image names a directory in a variable, also for the roles of a cluster.
+        let holds_store = |config: &Config| {
+            config
+                .data_directories()
+                .iter()
+                .any(|path| path.join(DISK).exists())
+        };
+        let is_meant = is_named
+            || file.is_some()
+            || arguments.from.is_some()
+            || config.as_ref().is_ok_and(holds_store);
+        is_meant
+            .then(|| Self::new(arguments, config?, environment, file))
+            .transpose()
     }
 
     fn service(arguments: &'a RecoverArguments) -> Result<Self> {
@@ -105,7 +120,12 @@ impl<'a> Server<'a> {
         Ok(Self {
             user: Some(ServiceUser::find_or_create()?),
             key_copy: copy.map(read_key_file).transpose()?,
-            ..Self::new(arguments, config, settings.environment, Some(CONFIG_FILE.into()))?
+            ..Self::new(
+                arguments,
+                config,
+                settings.environment,
+                Some(CONFIG_FILE.into()),
+            )?
         })
     }
 
@@ -115,7 +135,14 @@ impl<'a> Server<'a> {
         environment: Environment,
         file: Option<PathBuf>,
     ) -> Result<Self> {
-        let resolve = |typed: &[PathBuf]| anyhow::Ok(expand_all(typed)?.iter().map(|path| canonical(path)).collect());
+        let resolve = |typed: &[PathBuf]| {
+            anyhow::Ok(
+                expand_all(typed)?
+                    .iter()
+                    .map(|path| canonical(path))
+                    .collect(),
+            )
+        };
         config.set_data_directories(resolve(config.data_directories())?);
         config.serve.meta_directories = resolve(&config.serve.meta_directories)?;
         let read_secret = |file: &Path| {
@@ -130,7 +157,11 @@ impl<'a> Server<'a> {
             file,
             user: None,
             key_copy: None,
-            secret_key: arguments.secret_key_file.as_deref().map(read_secret).transpose()?,
+            secret_key: arguments
+                .secret_key_file
+                .as_deref()
+                .map(read_secret)
+                .transpose()?,
         })
     }
 
@@ -150,13 +181,17 @@ impl<'a> Server<'a> {
     pub(super) fn create_directory(&self, path: &Path) -> Result<()> {
         match &self.user {
             Some(user) => user.give_directory(path),
-            None => fs::create_dir_all(path).with_context(|| format!("cannot create {}", path.display())),
+            None => fs::create_dir_all(path)
+                .with_context(|| format!("cannot create {}", path.display())),
         }
     }
 
     /// Fails if the store has files of another user, which would look lost, or get neighbours that it cannot use.
     pub(super) fn check_owner(&self) -> Result<()> {
-        let own = self.user.as_ref().map_or(geteuid().as_raw(), |user| user.user);
+        let own = self
+            .user
+            .as_ref()
+            .map_or(geteuid().as_raw(), |user| user.user);
         let advice = if self.is_service() {
             "give it to the service with `chown -R cairn:`"
         } else {
@@ -172,7 +207,11 @@ impl<'a> Server<'a> {
                     Ok(found) => found.uid() != own,
                     Err(error) => error.kind() == ErrorKind::PermissionDenied,
                 };
-                ensure!(!is_foreign, "{} belongs to another user: {advice}", directory.display());
+                ensure!(
+                    !is_foreign,
+                    "{} belongs to another user: {advice}",
+                    directory.display()
+                );
             }
         }
         Ok(())
@@ -195,7 +234,8 @@ impl<'a> Server<'a> {
     /// Returns the option that names the configuration file, if there is one.
     pub(super) fn config_option(&self) -> Vec<OsString> {
         let file = self.file.iter();
-        file.flat_map(|file| ["--config".into(), file.into()]).collect()
+        file.flat_map(|file| ["--config".into(), file.into()])
+            .collect()
     }
 
     /// Returns the console of the server at its usual address.
@@ -211,11 +251,22 @@ impl<'a> Server<'a> {
     pub(super) fn observe(&self) -> Result<Activity> {
         let clock = SystemClock::shared();
         let deadline = clock.monotonic() + SETTLE_TIMEOUT;
-        let directories = if self.is_service() { Vec::new() } else { with_added(&self.config) };
-        let is_locked = |path: &PathBuf| matches!(PosixDisk::open(&path.join(DISK)), Err(DirectoryError::Locked));
+        let directories = if self.is_service() {
+            Vec::new()
+        } else {
+            with_added(&self.config)
+        };
+        let is_locked = |path: &PathBuf| {
+            matches!(
+                PosixDisk::open(&path.join(DISK)),
+                Err(DirectoryError::Locked)
+            )
+        };
         while directories.iter().any(is_locked) || (self.is_service() && system::is_running()?) {
             match self.admin().status() {
-                Ok(status) if self.is_own(&status) => return Ok(Activity::Serving(Box::new(status))),
+                Ok(status) if self.is_own(&status) => {
+                    return Ok(Activity::Serving(Box::new(status)));
+                }
                 Ok(_) => bail!(
                     "another server responds at {}: name the console of this one with --console-address, or stop it",
                     self.config.console.address
@@ -244,7 +295,11 @@ impl<'a> Server<'a> {
 
     fn is_own(&self, status: &ClusterStatus) -> bool {
         let mut used = status.server.iter().flat_map(|server| &server.directories);
-        self.is_service() || used.any(|one| self.configured_directories().any(|own| *own == Path::new(&one.path)))
+        self.is_service()
+            || used.any(|one| {
+                self.configured_directories()
+                    .any(|own| *own == Path::new(&one.path))
+            })
     }
 }
 
@@ -254,9 +309,14 @@ pub(super) fn running_store(arguments: &RecoverArguments) -> LocalAdmin {
     let named: [(&str, Option<OsString>); 3] = [
         ("--cluster", arguments.cluster.clone().map(Into::into)),
         ("--config", arguments.server.config.clone().map(Into::into)),
-        ("--console-address", console.map(|address| address.to_string().into())),
+        (
+            "--console-address",
+            console.map(|address| address.to_string().into()),
+        ),
     ];
-    let options = named.into_iter().filter_map(|(name, value)| Some([name.into(), value?]));
+    let options = named
+        .into_iter()
+        .filter_map(|(name, value)| Some([name.into(), value?]));
     LocalAdmin {
         program: OwnProgram {
             inherits_variables: true,

@@ -33,10 +33,13 @@ pub(super) fn treat(findings: &[Finding], key_error: Option<&str>, has_point: bo
     // The backup on the disks also fails if it has changes that the metadata has lost.
     let needs_files = |finding: &&Finding| {
         finding.is_among(&NEEDING_FILES)
-            || (finding.is_among(&[FindingKind::BackupFailing]) && finding.message.contains("`cairn recover`"))
+            || (finding.is_among(&[FindingKind::BackupFailing])
+                && finding.message.contains("`cairn recover`"))
     };
     let problems = findings.iter().filter(needs_files);
-    let mut reasons: Vec<_> = problems.map(|finding| format!("The status reports: {}", cause(finding))).collect();
+    let mut reasons: Vec<_> = problems
+        .map(|finding| format!("The status reports: {}", cause(finding)))
+        .collect();
     if has_point {
         reasons.push("The server runs, and a backup is to take the place of its store.".to_owned());
     }
@@ -45,14 +48,20 @@ pub(super) fn treat(findings: &[Finding], key_error: Option<&str>, has_point: bo
     }
     let is_blocking = |finding: &&Finding| finding.is_among(&[FindingKind::RestartBlocked]);
     match findings.iter().find(is_blocking) {
-        Some(blocking) => Treatment::Refuse(format!("the server would not start again: {}", blocking.message)),
+        Some(blocking) => Treatment::Refuse(format!(
+            "the server would not start again: {}",
+            blocking.message
+        )),
         None => Treatment::Examine(reasons),
     }
 }
 
 /// Returns a finding without its cure, which may be this very command.
 fn cause(finding: &Finding) -> &str {
-    finding.advice.as_ref().map_or(finding.cause(), |advice| &advice.cause)
+    finding
+        .advice
+        .as_ref()
+        .map_or(finding.cause(), |advice| &advice.cause)
 }
 
 #[cfg(test)]
@@ -68,7 +77,11 @@ mod tests {
         let save = Treatment::SaveKey("gone".to_owned());
         let cases: [(&[FindingKind], _, _); 6] = [
             (&[], None, Treatment::Continue),
-            (&[DiskMissing, Quiet, BackupFailing], None, Treatment::Continue),
+            (
+                &[DiskMissing, Quiet, BackupFailing],
+                None,
+                Treatment::Continue,
+            ),
             (&[RestartBlocked], None, Treatment::Continue),
             (&[DiskMissing, MetadataDamaged], None, examine()),
             (&[MetadataDamaged, RestartBlocked], None, refuse),

@@ -9,6 +9,10 @@ use super::choice::{BackupWish, Obstacle, Way, Wishes};
 use super::dialog::Proposal;
 use super::facts::{CopyHealth, DirectoryState, Facts, Lookup, MetadataState, StoreContents};
 
+/// Note for an operator who has named a backup that is not needed.
+pub(super) const UNUSED_BACKUP: &str =
+    "The backup is not used. To restore it in place of this store, add --point latest.";
+
 const KEEP_OLD_COPIES: &str =
     "Move the other copies aside. The server then copies the metadata anew.";
 
@@ -38,7 +42,7 @@ pub(super) fn stop(reasons: Vec<String>) -> Proposal {
         findings: reasons,
         ..Proposal::new(
             "stop",
-            "Stop the service, and examine its files. If the way back loses anything, ask again.",
+            "Stop the service, and examine its files. A way back that loses anything needs another yes.",
         )
     }
 }
@@ -132,7 +136,16 @@ fn store_findings(facts: &Facts) -> Vec<String> {
             Time(other.used_ms)
         ));
     }
-    let damaged = facts.copies.iter().filter(|copy| copy.health != CopyHealth::Intact);
+    lines.extend(metadata_findings(facts));
+    lines
+}
+
+fn metadata_findings(facts: &Facts) -> Vec<String> {
+    let mut lines = Vec::new();
+    let damaged = facts
+        .copies
+        .iter()
+        .filter(|copy| copy.health != CopyHealth::Intact);
     for path in damaged.map(|copy| &copy.directory).chain(&facts.unreadable) {
         lines.push(format!("The metadata in {} is damaged.", path.display()));
     }
@@ -151,14 +164,21 @@ fn store_findings(facts: &Facts) -> Vec<String> {
     if facts.is_doubted {
         lines.push("The server may have gone on without these copies.".to_owned());
     }
-    lines.extend(facts.refusal.iter().map(|message| format!("The server does not start: {message}")));
+    lines.extend(
+        facts
+            .refusal
+            .iter()
+            .map(|message| format!("The server does not start: {message}")),
+    );
     match &facts.on_disks {
         Lookup::Found(state) => lines.push(format!(
             "The disks have a backup of the metadata up to {}.",
             Time(state.until_ms)
         )),
         Lookup::Failed(reason) if 2 * intact <= facts.voter_count() => {
-            lines.push(format!("The disks have no usable backup of the metadata: {reason}"));
+            lines.push(format!(
+                "The disks have no usable backup of the metadata: {reason}"
+            ));
         }
         Lookup::Failed(_) | Lookup::Skipped => {}
     }
@@ -174,15 +194,24 @@ fn on_disks(way: &Way, facts: &Facts, wishes: &Wishes) -> Proposal {
     let (mut proposal, state) = match way {
         Way::AcceptOutdated(until_ms) => {
             let step = "Go on with the copies of the metadata that are left.";
-            (Proposal::new("accept-outdated", step).going_back_to(*until_ms), newest)
+            (
+                Proposal::new("accept-outdated", step).going_back_to(*until_ms),
+                newest,
+            )
         }
         Way::Salvage(directory) => {
             let step = format!("Mend the metadata in {}.", directory.display());
             (Proposal::new("salvage", &step), newest)
         }
         Way::RestoreCopy(directory) => {
-            let step = format!("Rebuild the metadata from the copy in {}.", directory.display());
-            let copy = facts.copies.iter().find(|copy| copy.directory == *directory);
+            let step = format!(
+                "Rebuild the metadata from the copy in {}.",
+                directory.display()
+            );
+            let copy = facts
+                .copies
+                .iter()
+                .find(|copy| copy.directory == *directory);
             let state = copy.map(|copy| &copy.state);
             (rebuild("restore-copy", &step, state), state)
         }
@@ -191,32 +220,57 @@ fn on_disks(way: &Way, facts: &Facts, wishes: &Wishes) -> Proposal {
             let state = facts.on_disks.found();
             (rebuild("restore-metadata", step, state), state)
         }
-        Way::Start | Way::RestoreBackup | Way::ContinueRestore => (Proposal::named("start"), newest),
+        Way::Start | Way::RestoreBackup | Way::ContinueRestore => {
+            (Proposal::named("start"), newest)
+        }
     };
+    add_decisions(&mut proposal, state, facts, wishes);
+    proposal
+}
+
+/// Adds what a way gives up besides the time. `state` is the metadata that it leads to.
+fn add_decisions(
+    proposal: &mut Proposal,
+    state: Option<&MetadataState>,
+    facts: &Facts,
+    wishes: &Wishes,
+) {
     if let Some((kept, others)) = facts.histories.split_first() {
         let kept = kept.path.display();
-        proposal.steps.insert(0, format!("Keep the history in {kept}, and move the other one's metadata aside."));
+        proposal.steps.insert(
+            0,
+            format!("Keep the history in {kept}, and move the other one's metadata aside."),
+        );
         proposal.losses.extend(others.iter().map(|other| {
             let other = other.path.display();
             format!("The changes that only {other} has. To keep those instead, add --keep {other}.")
         }));
     }
     if state.is_some_and(|state| !state.has_enough_disks) {
-        proposal.losses.push("The contents of the objects that were on the missing disks.".to_owned());
+        proposal
+            .losses
+            .push("The contents of the objects that were on the missing disks.".to_owned());
     }
     for path in facts.new_metadata_directories() {
-        proposal.steps.push(format!("Use {} for a copy of the metadata.", path.display()));
+        proposal.steps.push(format!(
+            "Use {} for a copy of the metadata.",
+            path.display()
+        ));
     }
     if wishes.is_key_lost {
-        proposal.steps.push("Go on with a new master key.".to_owned());
+        proposal
+            .steps
+            .push("Go on with a new master key.".to_owned());
         let loss = "All that the lost key has encrypted: the contents of objects, the users' secret keys and the backups.";
         proposal.losses.push(loss.to_owned());
     }
-    if wishes.backup == BackupWish::Offered {
-        let warning = "The backup is not used. To restore it in place of this store, add --point latest.";
-        proposal.warnings.push(warning.to_owned());
+    let is_restored = facts
+        .copies
+        .iter()
+        .any(|copy| copy.restored_point.is_some());
+    if wishes.backup == BackupWish::Offered && !is_restored {
+        proposal.warnings.push(UNUSED_BACKUP.to_owned());
     }
-    proposal
 }
 
 fn rebuild(way: &'static str, step: &str, state: Option<&MetadataState>) -> Proposal {
@@ -226,9 +280,13 @@ fn rebuild(way: &'static str, step: &str, state: Option<&MetadataState>) -> Prop
         proposal = proposal.going_back_to(state.until_ms);
         if state.newer_blobs > 0 {
             let uploads = objects_or_parts(state.newer_blobs as u64);
-            proposal.losses.push(format!("The disks show {uploads} from after that time."));
+            proposal
+                .losses
+                .push(format!("The disks show {uploads} from after that time."));
         }
-        proposal.losses.extend(state.losses.iter().map(|loss| format!("Also, {loss}.")));
+        proposal
+            .losses
+            .extend(state.losses.iter().map(|loss| format!("Also, {loss}.")));
     }
     proposal
 }
@@ -240,12 +298,20 @@ fn restore_backup(facts: &Facts) -> Proposal {
             "Move the present store to the folder `{REPLACED_FOLDER}` of each directory, where it still takes its space."
         ));
     }
-    proposal.warnings.extend(facts.shared_disk.iter().map(|warning| format!("{warning}.")));
+    proposal.warnings.extend(
+        facts
+            .shared_disk
+            .iter()
+            .map(|warning| format!("{warning}.")),
+    );
     let Some(backup) = facts.backup.found() else {
         return proposal;
     };
     let point = &backup.point;
-    let paths = facts.directories.iter().map(|one| one.path.to_string_lossy());
+    let paths = facts
+        .directories
+        .iter()
+        .map(|one| one.path.to_string_lossy());
     proposal.steps.push(format!(
         "Restore {} from the backup into {}.",
         Size(point.len_bytes),
@@ -253,12 +319,21 @@ fn restore_backup(facts: &Facts) -> Proposal {
     ));
     proposal = proposal.going_back_to(point.time_ms);
     if backup.is_of_other_store {
-        proposal.losses.push("The present store, which is another one than that of the backup.".to_owned());
+        proposal
+            .losses
+            .push("The present store, which is another one than that of the backup.".to_owned());
     }
     if point.unreadable_blobs > 0 {
         let lacking = objects_or_parts(point.unreadable_blobs);
-        proposal.losses.push(format!("The backup lacks {lacking}. An earlier one from --list may be complete."));
+        proposal.losses.push(format!(
+            "The backup lacks {lacking}. An earlier one from --list may be complete."
+        ));
     }
-    proposal.losses.extend(point.lacking_imports.iter().map(|lack| format!("The backup {lack}.")));
+    proposal.losses.extend(
+        point
+            .lacking_imports
+            .iter()
+            .map(|lack| format!("The backup {lack}.")),
+    );
     proposal
 }

@@ -278,4 +278,148 @@ restart_roles() {
     mv "$state/restarting" "$state/restarted"
 }
 
+# --- recovery -------------------------------------------------------------------------------------------------
+
+# Lines around the section that `name_bucket` writes.
+section_start='# From cairn-cluster recover:'
+section_end='# End of that section.'
+
+# Prints the paths in a setting of a role, one on each line.
+paths_in() {
+    [ ! -f "$settings/$1.toml" ] || sed -n "s/^$2 *= *//p" "$settings/$1.toml" | grep -o '"[^"]*"' | tr -d '"'
+}
+
+# Prints the directories that hold a disk of the store.
+labelled_disks() {
+    local path
+    while read -r path; do
+        if [ -e "$path/label" ] || [ -d "$path/segments" ]; then echo "$path"; fi
+    done < <(paths_in storage directories && printf '%s\n' "$disks"/*) | sort -u
+}
+
+# Prints the settings of the metadata node without the section of `name_bucket`.
+own_meta_settings() {
+    sed "/^$section_start/,/^$section_end/d" "$settings/meta.toml"
+}
+
+# Prints facts about the store on this machine, as `describe` does.
+describe_store() {
+    local role
+    echo "has_data $([ -z "$(labelled_disks)" ] || echo yes)"
+    for role in $(enabled_roles); do
+        systemctl --quiet is-active "cairn-$role" || echo 'has_stopped_role yes'
+    done
+    [ -f "$settings/meta.toml" ] || return 0
+    if [ -d "$(paths_in meta directory)/db" ] || [ -d "$(paths_in meta directory)/salvage" ]; then
+        echo 'has_metadata yes'
+    fi
+    if grep -q '^\[backup\]' <<<"$(own_meta_settings)"; then echo 'names_backup yes'; fi
+}
+
+as_cairn() {
+    runuser -u cairn -- "$@"
+}
+
+has_directory() {
+    as_cairn test -d "$1" -a -r "$1"
+}
+
+status() {
+    cairn admin status --json
+}
+
+# Lists the backups at a place, by default that of the settings. The other arguments are settings of a bucket, as in
+# endpoint=URL, whose secret key is then on standard input.
+list_backups() {
+    local from=$1 setting name
+    shift
+    for setting; do
+        name=${setting%%=*}
+        export "CAIRN_BACKUP_${name^^}=${setting#*=}"
+    done
+    if [ $# -gt 0 ]; then
+        secret=$(as_cairn mktemp)
+        trap 'rm -f "$secret"' EXIT
+        as_cairn tee "$secret" >/dev/null
+        export CAIRN_BACKUP_SECRET_KEY_FILE=$secret
+    fi
+    as_cairn cairn restore --config "$settings/meta.toml" ${from:+--from "$from"} --list
+}
+
+# Writes settings of a bucket into the file of the metadata node, because any of them may have to read the backup. The
+# secret key is on standard input.
+name_bucket() {
+    local setting
+    begin_change
+    umask 077
+    cat >"$settings/backup.secret"
+    {
+        own_meta_settings
+        printf '%s\n' "$section_start" '[backup]' "secret_key_file = \"$settings/backup.secret\""
+        for setting; do echo "${setting%%=*} = \"${setting#*=}\""; done
+        echo "$section_end"
+    } >"$settings/meta.toml.new"
+    chgrp cairn "$settings/backup.secret" "$settings/meta.toml.new"
+    chmod 640 "$settings/backup.secret" "$settings/meta.toml.new"
+    mv "$settings/meta.toml.new" "$settings/meta.toml"
+}
+
+stop_enabled_roles() {
+    local roles
+    begin_change
+    mapfile -t roles < <(enabled_roles)
+    systemctl stop "${roles[@]/#/cairn-}"
+}
+
+# Starts those of the given roles that are enabled.
+start_enabled_roles() {
+    local role
+    begin_change
+    for role in $(enabled_roles); do
+        [[ " $* " != *" $role "* ]] || systemctl start "cairn-$role"
+    done
+    systemctl start --job-mode=ignore-requirements cairn-cluster.target
+}
+
+# Moves the files of the stopped roles into a new folder in `replaced` of their directories. The arguments are metadata,
+# data or both.
+set_aside() {
+    local directories=() directory entries entry folder metadata
+    begin_change
+    metadata=$(paths_in meta directory)
+    [[ " $* " != *' data '* ]] || mapfile -t directories < <(labelled_disks)
+    [[ " $* " != *' metadata '* || ! -d $metadata ]] || directories+=("$metadata")
+    for directory in "${directories[@]}"; do
+        # The label of a disk goes last, so that the directory is found again after an interruption.
+        mapfile -d '' entries < <(
+            find "$directory" -mindepth 1 -maxdepth 1 ! -name lost+found ! -name replaced ! -name label \
+                ! -path "$metadata" -print0
+            find "$directory" -maxdepth 1 -name label -print0
+        )
+        [ ${#entries[@]} -gt 0 ] || continue
+        folder=$directory/replaced/$(date -u +%FT%H%M%S.%3NZ)
+        as_cairn mkdir -p "$folder"
+        for entry in "${entries[@]}"; do mv "$entry" "$folder"; done
+        sync --file-system "$directory"
+        echo "$(<"$settings/name"): kept the former files in $folder"
+    done
+}
+
+restore_metadata() {
+    begin_change
+    as_cairn cairn admin restore-metadata --config "$settings/meta.toml" "$@"
+}
+
+# Restores the metadata of a backup. The arguments are its place, which may be empty, and its number.
+restore_point() {
+    local output
+    begin_change
+    output=$(as_cairn cairn restore --config "$settings/meta.toml" ${1:+--from "$1"} --point "$2")
+    sed -n '/^Now start/q; p' <<<"$output"
+}
+
+end_recovery() {
+    cairn recover "$@"
+}
+
 "$@"

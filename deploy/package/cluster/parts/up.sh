@@ -28,7 +28,7 @@ up() {
         print_summary
     else
         rm -rf "$directory/pending"
-        echo "Started nothing. After the restore, run this on each machine: systemctl start cairn-cluster.target"
+        echo "Started nothing. Go on with: cairn-cluster recover $(printf %q "$directory") --from PLACE"
     fi
 }
 

@@ -121,7 +121,7 @@ class Dev(ReleaseTest):
 
         self.assertEqual(buckets(s3), {"photos", "before-restart"})
         assert_stored(s3, "before-restart")
-        self.assertNotIn("--accept-outdated", self.release.kubectl("logs", "cairn-dev-0"))
+        self.assertNotIn("`cairn recover`", self.release.kubectl("logs", "cairn-dev-0"))
 
         self.release.uninstall()
         self.release.shell(*documented("Uninstall"))

@@ -121,7 +121,7 @@ fn store_that_becomes_quiet_goes_on_sending_but_a_restored_one_sends_nothing() {
 
     assert_eq!(run(&original, "alerts", 0)["is_quiet"], false);
     assert_eq!(run(&trial, "alerts", 0)["is_quiet"], true);
-    assert!(trial.admin(&["alerts", "test"]).stderr.contains("promote"));
+    assert!(trial.admin(&["alerts", "test"]).stderr.contains("--real"));
     assert!(of_trial.posts().is_empty(), "{:?}", of_trial.posts());
 }
 

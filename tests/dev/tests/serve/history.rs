@@ -49,7 +49,7 @@ fn restored_store_sends_nothing_until_it_is_promoted() {
         status.to_string().contains("it was restored at"),
         "{status}"
     );
-    assert!(trial.admin(&["backup", "now"]).stderr.contains("promote"));
+    assert!(trial.admin(&["backup", "now"]).stderr.contains("--real"));
     // Only after a restore of the metadata does this switch promote.
     run(&trial, "collector off", 0);
     assert_eq!(run(&trial, "collector on", 0)["is_quiet"], true);

@@ -97,7 +97,9 @@ impl Facts {
 }
 
 fn too_few_disks(state: DirectoryState) -> Facts {
-    let facts = store("i---").without_disk_backup().with_last_directory(state);
+    let facts = store("i---")
+        .without_disk_backup()
+        .with_last_directory(state);
     facts.with(|facts| facts.copies[0].state.has_enough_disks = false)
 }
 

@@ -1,0 +1,360 @@
+# `recover`, which brings a cluster back. Its functions share the variables of `recover`, and ways.sh makes the choices.
+#
+# Before the first file is moved, the plan goes into the file `recovery` of the directory, so that the same command can
+# go on after an interruption. It has one line: STAGE SOURCE MACHINE TIME POINT WISH. The stages are:
+#
+# - begun: the operator has agreed
+# - restored: the metadata is restored on MACHINE, or for a backup all machines are emptied
+# - ready: only the start is left, and the question whether this is the real store
+# shellcheck shell=bash
+
+# Time for which a cluster that has started may take to get its leaders, and then to reach all its nodes.
+leader_wait_seconds=90
+
+recover() {
+    [[ $# -ge 1 && $1 != -* ]] || wrong_usage
+    local directory=$1 from='' point='' secret_file='' bucket=() flags=() machines=() metas=() problems=()
+    local stage=none source='' target='' until='' number=- typed=- way='' ending=null code=0
+    local -A facts=()
+    shift
+    read_recover_arguments "$@"
+    # Text goes to standard error if the JSON is requested.
+    exec 3>&1
+    if has_flag --json; then exec 1>&2; fi
+    survey_store
+    if has_flag --list; then
+        list_backups
+        return
+    fi
+    read_plan
+    way=$(choose_way "$(cluster_state)" "$stage" "$(backup_wish)" "$(roles_state)" "$(metadata_state)" "$(data_state)")
+    if [ "$way" = start ]; then start_stopped_roles; fi
+    if [ "$way" = compare ]; then compare_sources; fi
+    case $way in
+    backup) propose_backup ;;
+    metadata) propose_metadata ;;
+    resume) propose "The recovery to the state of $until was interrupted." "Go on with it." "$(loss_of_time)" ;;
+    esac
+    [ "$way" = ending ] || carry_out_plan
+    end_recovery
+    finish "$code"
+}
+
+read_recover_arguments() {
+    local name
+    while [ $# -gt 0 ]; do
+        case $1 in
+        --dry-run | --yes | --real | --json | --list | --keep-disks) flags+=("$1") ;;
+        --from | --point | --endpoint | --region | --access-key | --secret-key-file)
+            [[ -n ${2:-} && $2 != *[\"\\[:cntrl:]]* ]] || fail "$1 needs a value, without quotes or backslashes"
+            name=${1#--}
+            case $1 in
+            --from) from=$2 ;;
+            --point) point=$2 ;;
+            --secret-key-file) secret_file=$2 ;;
+            *) bucket+=("${name/-/_}=$2") ;;
+            esac
+            shift
+            ;;
+        *) fail "'recover' has no option $1; see 'cairn-cluster --help'" ;;
+        esac
+        shift
+    done
+    [[ -z $from || $from == /* || $from == s3://* ]] || fail "--from needs an absolute path on the machines, or s3://…"
+    [[ $point != *' '* ]] || fail "--point needs a number or a time from --list, or latest"
+    [[ ${#bucket[@]} -eq 0 && -z $secret_file ]] || [[ $from == s3://* && -r $secret_file ]] ||
+        fail "a bucket needs --from s3://BUCKET/PREFIX, --endpoint, --access-key and a readable --secret-key-file"
+}
+
+has_flag() {
+    is_among "$1" "${flags[@]}"
+}
+
+# Prints the JSON if it was requested, and ends the script with the given code.
+finish() {
+    local time=null
+    [ -z "$until" ] || time="\"$until\""
+    if has_flag --json; then echo "{\"way\": \"$way\", \"until\": $time, \"ending\": $ending}" >&3; fi
+    exit "$1"
+}
+
+# --- examination ----------------------------------------------------------------------------------------------
+
+# Fills `machines`, `metas` and `facts`. The `problems` matter only for a way that moves files.
+survey_store() {
+    local machine key value output
+    check_directory "$directory"
+    for machine in $(machines_of "$directory"); do
+        if ! learn_about "$machine"; then
+            problem "$machine: cannot log in with 'ssh root@$machine'. If the machine is gone for good, set up another" \
+                "of that name with 'up --no-start', or delete $directory/*/$machine. It must never start again"
+        elif [ "${facts[$machine id]:-}" != "$(<"$directory/id")" ]; then
+            problem "$machine: it is not in this cluster. Add it with 'up --no-start', or delete $directory/*/$machine"
+        elif [ -n "${facts[$machine enabled_roles]}" ]; then
+            output=$(on "$machine" describe_store </dev/null)
+            while read -r key value; do facts["$machine $key"]=$value; done <<<"$output"
+            machines+=("$machine")
+            if is_among meta "${facts[$machine enabled_roles]}"; then metas+=("$machine"); fi
+        fi
+    done
+    [ ${#metas[@]} -gt 0 ] || problem "no machine has a metadata node: set some up with 'up --no-start'"
+    [ ${#metas[@]} -gt 0 ] || stop_at_problems
+}
+
+# Reads the plan of an earlier recovery, unless the operator now names another point.
+read_plan() {
+    [ -f "$directory/recovery" ] || return 0
+    read -r stage source target until number typed <"$directory/recovery"
+    if [[ -n $point && $point != "$typed" ]]; then stage=none; fi
+    [[ $stage == begun || $stage == restored ]] || until=''
+}
+
+record_stage() {
+    stage=$1
+    echo "$stage $source $target $until $number $typed" >"$directory/recovery.new"
+    sync "$directory/recovery.new"
+    mv "$directory/recovery.new" "$directory/recovery"
+    sync "$directory"
+}
+
+# Prints the machines for which a fact is yes.
+machines_with() {
+    local machine
+    for machine in "${machines[@]}"; do
+        if [ "${facts[$machine $1]:-}" = yes ]; then echo "$machine"; fi
+    done
+}
+
+backup_wish() {
+    if [ -n "$point" ]; then echo point; elif [ -n "$from" ]; then echo from; else echo none; fi
+}
+
+roles_state() {
+    if [ -n "$(machines_with has_stopped_role)" ]; then echo stopped; else echo running; fi
+}
+
+metadata_state() {
+    local all=("$directory"/meta/*)
+    if [ $((2 * $(machines_with has_metadata | wc -l))) -gt ${#all[@]} ]; then echo majority; else echo minority; fi
+}
+
+data_state() {
+    if [ -n "$(machines_with has_data)" ]; then echo some; else echo none; fi
+}
+
+read_status() {
+    on "${metas[0]}" status </dev/null 2>/dev/null || true
+}
+
+cluster_state() {
+    local status
+    status=$(read_status)
+    if [[ $status != '{'* || $status == *'"kind": "no-leader"'* ]]; then
+        echo down
+    elif [[ $status == *'"disks": []'* && $status != *'"kind": "restoring"'* && $(data_state) == some ]]; then
+        # Metadata nodes that have lost their files have created a new cluster.
+        echo down
+    elif [[ $status == *'"kind": "unreadable-blobs"'* ]]; then
+        echo unreadable
+    else
+        echo works
+    fi
+}
+
+# Prints the backups, and on standard error their servers.
+list_backups() {
+    on "${metas[0]}" list_backups "$from" "${bucket[@]}" <"${secret_file:-/dev/null}"
+}
+
+# Stops the cluster, and sets `way` to metadata, with its `source`, `target` and `until`, or else to backup.
+compare_sources() {
+    local machine from_disks output sources='' state
+    stop_at_problems
+    propose "The cluster has no working majority of metadata nodes." \
+        "Stop it, and compare the copies of its metadata with their backups. The next step needs another yes." ''
+    offer_disks
+    from_disks=$(on "${metas[0]}" restore_metadata --from-disks --dry-run </dev/null 2>&1) || true
+    sources+=$(judge_source <<<"$from_disks" | sed "s/$/ disks ${metas[0]}/")$'\n'
+    output=$(on "${metas[0]}" restore_metadata --from-backup --dry-run </dev/null 2>&1) || true
+    sources+=$(judge_source <<<"$output" | sed "s/$/ backup ${metas[0]}/")$'\n'
+    for machine in $(machines_with has_metadata); do
+        output=$(on "$machine" restore_metadata --from-replica --dry-run </dev/null 2>&1) || true
+        sources+=$(judge_source <<<"$output" | sed "s/$/ replica $machine/")$'\n'
+    done
+    read -r state until source target < <(best_source <<<"$sources") || true
+    facts[source state]=$state
+    way=metadata
+    if lacks_disks <<<"$from_disks"; then facts[source lacks_disks]=yes; fi
+    if [[ -z $source ]] || { [ -n "${facts[source lacks_disks]:-}" ] && ! has_flag --keep-disks; }; then
+        echo "The disks do not suffice: ${from_disks#cairn: }"
+        [ -z "$source" ] || echo "Without a backup, --keep-disks goes on with the objects that are left."
+        way=backup
+    fi
+}
+
+# --- proposals ------------------------------------------------------------------------------------------------
+
+# Succeeds if the operator answers a question in a terminal with yes.
+confirm() {
+    local answer
+    [ -t 0 ] && ! has_flag --json || return 1
+    while read -r -p "$1 Type yes or no. " answer; do
+        case ${answer,,} in
+        y | yes) return 0 ;;
+        n | no) return 1 ;;
+        esac
+    done
+    return 1
+}
+
+# Shows what has happened, what to do and what that loses, and ends the script unless the operator agrees.
+propose() {
+    printf 'What has happened:\n  %s\nWhat to do:\n  %s\n' "$1" "$2"
+    if [ -n "$3" ]; then printf 'What this loses:\n  %s\n' "$3"; else echo 'This loses nothing.'; fi
+    if has_flag --dry-run || ! { has_flag --yes || confirm 'Go on?'; }; then
+        echo 'This was not done. To do it, run the command in a terminal, or with --yes.'
+        finish 2
+    fi
+}
+
+loss_of_time() {
+    echo "Any changes after $until: later uploads are gone, and objects and keys that were deleted later are back."
+}
+
+propose_metadata() {
+    local origin loss
+    case $source in
+    replica) origin="the copy on $target" ;;
+    disks) origin='its backup on the disks' ;;
+    backup) origin='its backup at backup.url' ;;
+    esac
+    loss=$(loss_of_time)
+    [ "${facts[source state]}" = whole ] || loss+=$'\n  '"Some changes of $origin cannot be read."
+    [ -z "${facts[source lacks_disks]:-}" ] || loss+=$'\n  The contents of the objects that were on the missing disks.'
+    propose "Of the metadata that is left, the best is $origin, with the changes up to $until." \
+        "Rebuild the metadata from that, move the other nodes' files to their folders 'replaced', and start all." "$loss"
+    typed=-
+    record_stage begun
+}
+
+propose_backup() {
+    local machine backups contents
+    for machine in "${metas[@]}"; do
+        [[ $from != /* ]] || on "$machine" has_directory "$from" </dev/null ||
+            problem "$machine: the user cairn cannot read $from. Mount the backup on all metadata nodes"
+        [[ -z $secret_file || -z ${facts[$machine names_backup]:-} ]] ||
+            problem "$machine: $settings/meta.toml has a section [backup]. Remove it, or leave out the bucket's options"
+    done
+    stop_at_problems
+    backups=$(list_backups) || fail "only a backup helps. Name it with --from, and for a bucket see --help"
+    read -r number until _ _ contents < <(select_point "$point" <<<"$backups") ||
+        fail "choose a readable backup with --point, by its number or its time:"$'\n'"$backups"
+    source=everything target=${metas[0]} typed=${point:--}
+    propose "The cluster needs its backup. The one of $until has $contents." \
+        "Stop the cluster, move its metadata and its data to the folders 'replaced', restore the backup, and start all." \
+        "$(loss_of_time)"
+    record_stage begun
+}
+
+# --- changes --------------------------------------------------------------------------------------------------
+
+# Runs a function of remote.sh on all machines at once.
+on_all() {
+    local machine started=() index
+    for machine in "${machines[@]}"; do
+        on "$machine" "$@" </dev/null &
+        started+=($!)
+    done
+    for index in "${!machines[@]}"; do
+        wait "${started[index]}" || fail "${machines[index]} has failed. Remove the cause, and repeat the command"
+    done
+}
+
+# Leaves only the storage nodes running, which then offer their disks to a restore of the metadata.
+offer_disks() {
+    echo "Stopping the cluster."
+    on_all stop_enabled_roles
+    on_all start_enabled_roles storage
+}
+
+# Starts all roles. Succeeds once the cluster has its leaders, and has had time to reach its nodes.
+start_cluster() {
+    local deadline=$((SECONDS + leader_wait_seconds))
+    echo "Starting the cluster."
+    on_all start_enabled_roles meta storage gateway
+    until [ "$(cluster_state)" != down ]; do
+        [ "$SECONDS" -lt "$deadline" ] || return 1
+        sleep 1
+    done
+    deadline=$((SECONDS + leader_wait_seconds))
+    while grep -qE '"kind": "(not-voter|(meta|storage)-node-unreachable)"' <<<"$(read_status)"; do
+        [ "$SECONDS" -lt "$deadline" ] || break
+        sleep 1
+    done
+}
+
+# Sets `way` to ending if a start is all that the cluster needs, and otherwise to compare.
+start_stopped_roles() {
+    propose "Roles are stopped on $(machines_with has_stopped_role | xargs)." "Start them." ''
+    if start_cluster; then way=ending; else way=compare; fi
+}
+
+carry_out_plan() {
+    stop_at_problems
+    if [ "$source" = everything ]; then restore_everything; else restore_only_metadata; fi
+    record_stage ready
+    start_cluster || fail "the cluster has no leader yet. See 'journalctl --unit cairn-meta' on $target, and repeat the command"
+}
+
+restore_everything() {
+    local machine
+    echo "Stopping the cluster."
+    on_all stop_enabled_roles
+    if [ "$stage" = begun ]; then
+        on_all set_aside metadata data
+        record_stage restored
+    fi
+    for machine in "${metas[@]}"; do
+        [ -z "$secret_file" ] || on "$machine" name_bucket "destination=$from" "${bucket[@]}" <"$secret_file"
+    done
+    on "$target" restore_point "$from" "$number" </dev/null ||
+        fail "the backup is not restored. Remove the cause, and repeat the command"
+}
+
+restore_only_metadata() {
+    local machine output
+    if [ "$stage" = begun ]; then
+        [[ $way != resume ]] || offer_disks
+        output=$(on "$target" restore_metadata "--from-$source" --accept-loss </dev/null) ||
+            fail "the metadata is not restored. Remove the cause, and repeat the command"
+        sed -n '/^Next:/q; p' <<<"$output"
+        record_stage restored
+    fi
+    on_all stop_enabled_roles
+    for machine in "${metas[@]}"; do
+        [ "$machine" = "$target" ] || on "$machine" set_aside metadata </dev/null
+    done
+}
+
+# Runs `cairn recover` on a machine, which waits for the objects, checks them, and shows what the real store would do.
+run_ending() {
+    code=0
+    ending=$(on "${metas[0]}" end_recovery --json "$@" </dev/null 2>&4) || code=$?
+    [[ $code -eq 0 || $code -eq 2 ]] || fail "the cluster runs, but the recovery has not ended. Repeat the command"
+}
+
+end_recovery() {
+    local options=() flag
+    for flag in --dry-run --real; do
+        if has_flag "$flag"; then options+=("$flag"); fi
+    done
+    if [[ -n $from && -z $until && $stage != ready ]]; then
+        echo "The backup is not used. To restore it in place of this cluster's store, add --point latest."
+    fi
+    run_ending "${options[@]}" 4>&1
+    if [[ $ending == *'"is_real": false'* && ${#options[@]} -eq 0 ]] && ! has_flag --yes &&
+        confirm 'Is this now the real store?'; then
+        run_ending --real 4>&1
+    fi
+    if [[ $ending == *'"is_real": true'* ]] && ! has_flag --dry-run; then rm -f "$directory/recovery"; fi
+}

@@ -1,0 +1,55 @@
+# The choices of `recover`. These functions depend only on their arguments and their input.
+# shellcheck shell=bash
+
+# Prints the way that loses least: ending, start, resume, compare or backup. The arguments are:
+#
+# 1. the cluster: works, unreadable (it works, but lacks disks for some objects), or down
+# 2. the stage of an earlier recovery: none, begun, restored, or ready (only the start was left)
+# 3. the operator's wish for a backup: none, from, or point
+# 4. the enabled roles: running, or stopped if any is
+# 5. the metadata nodes that have files: majority or minority
+# 6. the disks that have data: some or none
+choose_way() {
+    local cluster=$1 stage=$2 wish=$3 roles=$4 metadata=$5 data=$6
+    case $cluster,$stage,$wish,$roles,$metadata,$data in
+    *,ready,*,stopped,*,*) echo start ;;
+    down,begun,* | down,restored,*) echo resume ;;
+    works,ready,* | unreadable,ready,*) echo ending ;;
+    *,point,* | unreadable,*,from,*) echo backup ;;
+    works,* | unreadable,*) echo ending ;;
+    *,none) echo backup ;;
+    *,stopped,majority,*) echo start ;;
+    *) echo compare ;;
+    esac
+}
+
+# Reads the dry run of a restore of the metadata, and prints "whole TIME" or "damaged TIME". Prints nothing for an
+# unusable source, such as a cluster that empty nodes have just created.
+judge_source() {
+    local output time state=whole
+    output=$(cat)
+    time=$(sed -n 's/^Would restore .* with the changes up to \(.*\)\.$/\1/p' <<<"$output")
+    [[ -n $time && $output != *'no storage disk has joined'* ]] || return 0
+    # The newer copy that such a line names is a source of its own.
+    if grep '^Loss: ' <<<"$output" | grep -qv 'is readable and newer than the backup'; then state=damaged; fi
+    echo "$state $time"
+}
+
+# Reads lines "STATE TIME SOURCE MACHINE", and prints the best: whole before damaged, then the newest, then a replica.
+best_source() {
+    LC_ALL=C sort --reverse --key 1,3 | sed -n '/./{p;q}'
+}
+
+# Succeeds if the dry run of a restore from the disks, on standard input, shows that the objects lack disks.
+lacks_disks() {
+    grep -qE 'found no disk|needs [0-9]+ of its disks|may hide newer changes'
+}
+
+# Reads the list of backups, and prints the line of the point that the argument names. Without an argument, that is the
+# newest, unless the list has several histories. Prints nothing if there is no such point, or it cannot be read.
+select_point() {
+    awk -v name="$1" '
+        /\[history [0-9]+\]$/ { has_histories = 1 }
+        name == "" || name == "latest" || $1 == name || $2 == name { line = $0; size = $5 }
+        END { if (size ~ /^[0-9]/ && (name != "" || !has_histories)) print line }'
+}

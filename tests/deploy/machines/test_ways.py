@@ -1,0 +1,71 @@
+"""Checks the choices of `cairn-cluster recover`, which need no machines."""
+
+import subprocess
+import unittest
+from pathlib import Path
+
+WAYS = Path(__file__).resolve().parents[3] / "deploy/package/cluster/parts/ways.sh"
+DRY_RUN = "Would restore cluster 7d from the disks: 37 log entries, with the changes up to 2027-01-02T07:49:30Z.\n"
+FIRST = "1000  2027-01-01T00:00:00Z  server 7d  3.0 MiB, 2 objects"
+SECOND = "2000  2027-01-02T00:00:00Z  server 7d  4.0 MiB, 3 objects"
+
+
+def call(*words: str, text: str = "") -> str:
+    command = ["bash", "-euo", "pipefail", "-c", f'. {WAYS}; "$@"', "bash", *words]
+    return subprocess.run(command, input=text, capture_output=True, text=True, check=True).stdout.strip()
+
+
+class Ways(unittest.TestCase):
+    def test_way_loses_least(self) -> None:
+        for facts, way in {
+            "works none none running majority some": "ending",
+            "works none from stopped majority some": "ending",
+            "works none point running majority some": "backup",
+            "unreadable none none running majority some": "ending",
+            "unreadable none from running majority some": "backup",
+            "down none from stopped majority some": "start",
+            "down none none running majority some": "compare",
+            "down none from stopped minority some": "compare",
+            "down none none stopped minority none": "backup",
+            "down none none stopped majority none": "backup",
+            "down begun point stopped minority none": "resume",
+            "down restored none running majority some": "resume",
+            "works begun none running majority some": "ending",
+            "down ready point stopped minority none": "start",
+            "works ready point running majority some": "ending",
+            "down ready none running majority some": "compare",
+        }.items():
+            self.assertEqual(call("choose_way", *facts.split()), way, facts)
+
+    def test_source_is_judged_by_its_dry_run(self) -> None:
+        for output, judgment in {
+            DRY_RUN: "whole 2027-01-02T07:49:30Z",
+            DRY_RUN + "Loss: /meta is readable and newer than the backup\n": "whole 2027-01-02T07:49:30Z",
+            DRY_RUN + "Loss: the replica is damaged\n": "damaged 2027-01-02T07:49:30Z",
+            DRY_RUN + "Warning: no storage disk has joined this cluster\n": "",
+            "cairn: backup.url is not set\n": "",
+        }.items():
+            self.assertEqual(call("judge_source", text=output), judgment, output)
+
+    def test_whole_and_new_source_is_best(self) -> None:
+        for best, other in (
+            ("whole 2027-01-01 disks a", "damaged 2027-01-02 replica b"),
+            ("whole 2027-01-02 disks a", "whole 2027-01-01 replica b"),
+            ("whole 2027-01-01 replica b", "whole 2027-01-01 disks a"),
+        ):
+            self.assertEqual(call("best_source", text=f"\n{other}\n\n{best}\n"), best)
+
+    def test_point_is_never_guessed(self) -> None:
+        plain = f"{FIRST}\n{SECOND}\n"
+        forked = f"{FIRST}  [history 1]\n{SECOND}  [history 2]\n"
+        damaged = f"{FIRST}\n2000  2027-01-02T00:00:00Z  server 7d  the backup needs master key 3f\n"
+        for backups, name, line in (
+            (plain, "", SECOND),
+            (plain, "1000", FIRST),
+            (plain, "2027-01-01T00:00:00Z", FIRST),
+            (plain, "3000", ""),
+            (forked, "", ""),
+            (forked, "latest", f"{SECOND}  [history 2]"),
+            (damaged, "", ""),
+        ):
+            self.assertEqual(call("select_point", name, text=backups), line, (backups, name))
