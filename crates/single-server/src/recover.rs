@@ -168,7 +168,7 @@ fn bring_up(server: &Server<'_>, dialog: &mut Dialog<'_>) -> Result<Option<Priva
         let way = choice::choose(facts, &wishes).map_err(|obstacle| {
             anyhow!(
                 "nothing was changed. {}",
-                wording::obstacle(&obstacle, facts)
+                wording::obstacle(obstacle, facts)
             )
         })?;
         if !dialog.propose(wording::proposal(&way, facts, &wishes, server.is_service()))? {

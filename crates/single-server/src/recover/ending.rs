@@ -157,7 +157,7 @@ fn settle(admin: &LocalAdmin, status: &ClusterStatus, dialog: &mut Dialog<'_>) -
     } else if arguments.real || (!arguments.yes && dialog.confirm("Is this now the real store?")?) {
         make_real(admin, &promotion, dialog)?;
     } else {
-        dialog.show("Until then, it serves reads and writes. To decide, repeat this command, or add --real.");
+        dialog.show("Until then, it only serves reads and writes. To decide, repeat this command, or add --real.");
     }
     Ok(())
 }
@@ -228,7 +228,7 @@ fn effects(promotion: &Promotion, source: Option<&str>) -> String {
     }
     work.push("send alerts, and abort forgotten uploads".to_owned());
     let mut lines = vec![format!(
-        "Only as the real store does it:\n  {}",
+        "If this is the real store, it will:\n  {}",
         work.join("\n  ")
     )];
     if let Some(place) = &promotion.backup {
