@@ -79,12 +79,16 @@ def accept_place(owner: Owner) -> None:
     owner.must("accept-place", "backup")
 
 
-def keep_own_history(owner: Owner) -> None:
+def recover_stopped(owner: Owner) -> None:
+    """The damage is within the parity, so the claim `acknowledged` allows no loss afterwards."""
     owner.machine.stop()
-    owner.provoked.add("quiet")
-    # The claim `acknowledged` shows whether it has kept the right one.
     recovery.run(owner, "--yes")
     owner.machine.start()
+
+
+def keep_own_history(owner: Owner) -> None:
+    owner.provoked.add("quiet")
+    recover_stopped(owner)
 
 
 def confirm_clock(owner: Owner) -> None:
@@ -107,8 +111,8 @@ REMEDIES: dict[str, list[Callable[[Owner], None]]] = {
     "histories-differ": [keep_own_history],
     "disk-missing": [replace_spoiled_disks],
     "disk-out-of-service": [restart, replace_spoiled_disks],
-    "metadata-damaged": [restart],
-    "replica-stopped": [restart],
+    "metadata-damaged": [recover_stopped],
+    "replica-stopped": [recover_stopped],
     "clock-stepped": [confirm_clock],
     "other-copy": [promote],
     "quiet": [promote],
