@@ -11,7 +11,7 @@ use crate::{ConfigError, values};
 #[serde(deny_unknown_fields, default)]
 pub struct ActiveStorageSection {
     /// Address of a listener for this API alone; empty for none. The S3 address serves the API in any case.
-    address: String,
+    pub address: String,
     /// Whether HTTP Basic authentication, which sends the secret key, and signatures that do not cover the
     /// body are accepted without TLS.
     pub allow_basic_without_tls: bool,
