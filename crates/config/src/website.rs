@@ -14,7 +14,7 @@ pub struct WebsiteSection {
     /// Address of the listener for HTTP; empty for none.
     pub address: String,
     /// Address of the listener for HTTPS; empty for none.
-    tls_address: String,
+    pub tls_address: String,
     /// Directory with one folder for each certificate.
     pub certificate_directory: PathBuf,
     /// Domains whose subdomains name buckets.
