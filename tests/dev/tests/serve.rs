@@ -18,6 +18,7 @@ mod media;
 mod modes;
 mod mounts;
 mod ordinary_bucket;
+mod recover;
 mod rotation;
 mod sleep;
 mod two_histories;
