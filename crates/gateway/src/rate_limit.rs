@@ -80,8 +80,9 @@ impl Gateway {
     fn pace(&self, caller: &RequestCaller, bucket: Option<(BucketId, Quota)>) -> Option<Pace> {
         let signer = caller.signer.as_ref();
         let signer = signer.map(|signer| &*signer.credential.identity);
+        let namespace = signer.and_then(managed::charged_owner);
         let owners = signer.map(|signer| &signer.id).into_iter();
-        self.limits.pace(owners, bucket)
+        self.limits.pace(owners.chain(namespace.as_ref()), bucket)
     }
 }
 
