@@ -216,9 +216,11 @@ fn shorter_retention_of_one_node_deletes_nothing_and_a_stored_setting_reaches_al
     cluster.admin(&[
         "config", "set", "--force", &target[0], &target[1], &target[2],
     ]);
-    cluster.wait_for_status("a gateway lacks the file", |status| {
-        status.reports("cannot use the settings of events.targets")
-    });
+    let is_named = || {
+        let status = cluster.admin(&["status"]).stdout;
+        String::from_utf8_lossy(&status).contains("cannot use the settings of events.targets")
+    };
+    assert!(wait::until(TIMEOUT, is_named));
     cluster.finish(&[]);
 }
 
