@@ -34,7 +34,7 @@ pub use alerts::{AlertsView, Edition};
 pub use disks::{DeviceStatus, DiskStateName, DiskStatus, PoolStatus, ServiceState, Sharing};
 pub use feeds::{ConsumerStatus, FeedsSummary};
 pub use finding::{Finding, FindingKind};
-pub use full_backup::{BackupActivity, BackupGap, BackupGapKind, BackupView, FullBackup};
+pub use full_backup::{BackupActivity, BackupGap, BackupGapKind, BackupView, FullBackup, ReadBack};
 pub use keys::{CertificateStatus, EncryptionStatus, MasterKeyState, MasterKeyStatus};
 pub use metadata::{GroupBacklog, GroupStatus, MetaDiskStatus, MetaRows, ReplicaStatus};
 pub use nodes::{NodeRole, NodeState, NodeStatus};

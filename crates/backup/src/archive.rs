@@ -149,7 +149,9 @@ impl Archive {
         }
         let mut point: Point = self.get_json(&name).await?;
         // The files may be a copy of a locked backup.
-        point.lock.until_ms = None;
+        if point.lock.until_ms.take().is_some() && self.store.versions().is_some() {
+            point.lock.obstacle = Some(locks::NO_OBJECT_LOCK.to_owned());
+        }
         Ok(Point { number, ..point })
     }
 
@@ -183,6 +185,16 @@ impl Archive {
 
     pub(crate) fn key_id(&self) -> KeyId {
         self.key.id()
+    }
+
+    /// Returns the ids of the master keys that files can be read with.
+    pub(crate) fn key_ids(&self) -> Vec<KeyId> {
+        self.keys.ids()
+    }
+
+    /// Returns the name of a pack that the place has archived, so that no restore can read it now.
+    pub(crate) async fn find_archived(&self) -> Result<Option<String>, Error> {
+        Ok(self.store.find_archived(&self.path("packs/")).await?)
     }
 
     pub(crate) async fn delete(&self, name: &str) -> Result<(), Error> {

@@ -17,7 +17,7 @@
 //! - `calls` serves the admin API's requests about the backup, on the leader of the root group.
 //! - `partial` lists the contents of a point, and restores a part of it into the running store.
 //! - `retention` deletes old points, and the files that only they need.
-//! - `verification` reads the newest point back, a share each day or all of it on request.
+//! - `verification` reads all points back in daily shares, and the newest one on request.
 //! - `histories` keeps a store and its copies from overwriting each other in a shared backup or
 //!   cold tier.
 //! - `restore` does the work of `cairn restore`, `cairn admin restore-metadata` and

@@ -90,7 +90,7 @@ impl Schedule {
             })
         }));
         Some(Self {
-            lookout: Lookout::new(Arc::clone(&site), places.backup_directory()),
+            lookout: Lookout::new(Arc::clone(&site), places, settings.verify_period),
             agenda: Agenda::new(Arc::clone(&site)),
             site,
             partial,
@@ -294,7 +294,6 @@ impl Schedule {
         Verification {
             site: &self.site,
             lookout: &self.lookout,
-            period: self.settings.verify_period,
         }
     }
 }

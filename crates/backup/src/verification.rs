@@ -1,20 +1,22 @@
-//! Reads the newest point back: a share each day, or all of it on request. `checks` decides which volumes are due.
+//! Reads the points back: a share of all of them each day, or all of the newest one on request. `kept` lists their
+//! volumes, and `checks` decides which are due.
 
 mod checks;
+mod kept;
 
 use std::time::Duration;
 
 use anyhow::Result;
 use cairn_admin_api::status::BackupActivity;
 use cairn_meta::{BackupError, RestoreTarget};
-use cairn_runtime::millis;
 
 use crate::archive::Archive;
 use crate::archive::point::Point;
 use crate::error::Error;
 use crate::points::OpenPoint;
 use crate::schedule::{Depth, Lookout, Progress, Site};
-pub(crate) use checks::Checks;
+pub(crate) use checks::{Checks, Rotation};
+pub(crate) use kept::KeptPoints;
 
 /// Time after which the results so far are stored, so that a restart or the next leader repeats little.
 const RECORD_INTERVAL: Duration = Duration::from_secs(30);
@@ -24,11 +26,9 @@ pub(crate) struct Verification<'a> {
     pub(crate) site: &'a Site,
     /// Receiver of the damage that is found.
     pub(crate) lookout: &'a Lookout,
-    /// Time within which each file of the newest point is read; 0 for only on request.
-    pub(crate) period: Duration,
 }
 
-/// Outcome of reading a share of the newest point.
+/// Outcome of reading a share of the points.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Share {
     NotDue,
@@ -43,10 +43,9 @@ impl Verification<'_> {
         let Some(newest) = self.lookout.newest().await else {
             return Share::NotDue;
         };
-        let period_ms = millis(self.period);
-        let due = newest
-            .checks
-            .due(&newest.point, period_ms, self.site.now_ms());
+        let mut due = self.lookout.take_due(&newest.checks).await;
+        due.sort_by_key(|(id, _)| !newest.point.volumes.contains(id));
+        let due: Vec<_> = due.iter().map(|(id, len)| (id.as_str(), *len)).collect();
         if due.is_empty() {
             self.site.update(|backup| backup.verify_error = None);
             return Share::NotDue;
@@ -107,16 +106,19 @@ impl Verification<'_> {
         Ok(restored?)
     }
 
-    /// Reads volumes of a point until `gives_way`, and records the results in the place. Goes on after damage, so that
-    /// one backup replaces all of it, and then fails with the first damaged file.
+    /// Reads volumes of any points until `gives_way`, and records the results in the place. Goes on after damage, so
+    /// that one backup replaces all of it, and then fails with the first damaged file.
     async fn read_back(
         &self,
         archive: &Archive,
-        point: &Point,
+        newest: &Point,
         volumes: &[(&str, u64)],
         gives_way: impl Fn() -> bool,
     ) -> Result<(), Error> {
         let mut checks = archive.checks().await?;
+        let kept = self.lookout.intact_volumes().await;
+        let is_needed = |id: &String| kept.contains(id) || newest.volumes.contains(id);
+        checks.read_ms.retain(|id, _| is_needed(id));
         let mut recorded_at = self.site.clock.monotonic();
         let mut outcome = Ok(());
         let progress = Progress::begin(self.site, BackupActivity::Verify);
@@ -131,7 +133,10 @@ impl Verification<'_> {
                 Err(error @ Error::Damaged(_)) => {
                     // The files of an unmounted place are missing, but not damaged.
                     self.site.store.confirm().await?;
-                    self.lookout.report_damage(point, &error).await;
+                    if newest.volumes.contains(volume) {
+                        self.lookout.report_damage(newest, &error).await;
+                    }
+                    checks.read_ms.remove(volume);
                     archive.mark_damaged(volume).await?;
                     outcome = outcome.and(Err(error));
                 }
@@ -156,7 +161,7 @@ impl Verification<'_> {
 }
 
 /// Whether a trial restore has failed because of the point, and not of the place or the local disk.
-fn is_damage(error: &Error) -> bool {
+pub(crate) fn is_damage(error: &Error) -> bool {
     match error {
         Error::Metadata(BackupError::Local(source) | BackupError::Store { source, .. }) => {
             let cause = source.get_ref().and_then(|cause| cause.downcast_ref());

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use cairn_runtime::threads;
 use cairn_s3::xml::Reply;
+use cairn_types::storage_class::StorageClass;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use http::Method;
@@ -117,6 +118,22 @@ impl Bucket {
             .try_flatten()
             .map_err(io::Error::from)
             .boxed()
+    }
+
+    /// Returns the name of the first object directly in `folder` whose storage class requires `RestoreObject` at AWS.
+    ///
+    /// # Errors
+    /// When the server does not reply, or rejects a request.
+    pub async fn first_in_archive_class(&self, folder: &str) -> io::Result<Option<String>> {
+        let classes = [StorageClass::Glacier, StorageClass::DeepArchive];
+        let mut pages = self.pages(self.key(folder), ListingKind::Objects);
+        while let Some(page) = pages.try_next().await? {
+            let mut objects = page.versions.iter();
+            if let Some(object) = objects.find(|object| classes.contains(&object.storage_class)) {
+                return Ok(object.key.strip_prefix(&self.prefix).map(str::to_owned));
+            }
+        }
+        Ok(None)
     }
 
     /// Deletes an object, if it exists. Old versions stay, because operators keep them as a protection.

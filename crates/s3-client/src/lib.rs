@@ -82,7 +82,7 @@ pub use copy::{CopyProgress, ObjectCopy, Properties};
 pub use credentials::{Credentials, WebIdentity};
 pub use deletion::Undeleted;
 pub use endpoint::Endpoint;
-pub use error::{Cause, Error, Rejection};
+pub use error::{Cause, Error, Rejection, is_key_refusal};
 pub use head::{Head, Storage, USER_METADATA_PREFIX, is_metadata};
 pub use keys::{Keys, UNSIGNED_PAYLOAD, payload_hash};
 pub use layout::{PART_LEN_MAX, PARTS_MAX, PartLayout, PartRange};

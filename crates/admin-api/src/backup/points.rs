@@ -49,6 +49,8 @@ pub struct PointSummary {
     pub is_of_present_history: bool,
     /// Descriptions of damage, and of the objects that the point lacks.
     pub defects: Vec<String>,
+    /// Time since which every file of the point has been read back; `None` if some never were, or are damaged.
+    pub verified_ms: Option<u64>,
     /// Whether single buckets and files can be restored from the point. Those of earlier releases are restored whole.
     pub can_browse: bool,
     /// Time until which Object Lock protects the point; `None` if it does not.

@@ -176,6 +176,8 @@ kinds! {
     /// A single server survives the loss of no disk, and has no backup of its objects; or a cluster's backup of the
     /// metadata no longer gets the small objects.
     NoBackup = "no-backup", WARNING;
+    /// Older points of the backup have missing or damaged files.
+    BackupDamaged = "backup-damaged", WARNING;
     /// Old copies of objects are kept for a backup that is behind.
     BackupHolding = "backup-holding", WARNING;
     /// The backup cannot use the Object Lock of its bucket fully, or somebody has tried to destroy it.

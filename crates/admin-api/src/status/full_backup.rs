@@ -11,6 +11,7 @@ use crate::units::listed;
 /// Backup of everything, as the process that writes it reports it. Times are in milliseconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct FullBackup {
     /// Path or URL.
     pub location: String,
@@ -35,6 +36,12 @@ pub struct FullBackup {
     pub defect: Option<String>,
     /// Whether the defect is the place itself, which fails or is not mounted.
     pub is_unreachable: bool,
+    /// Whether the place is unreachable because its server refuses the key of the backup.
+    pub is_key_refused: bool,
+    /// Name of a file that the place has archived, so that a restore cannot read it.
+    pub archived_file: Option<String>,
+    /// Reason why the store's mark in the place has not been replaced for a long time.
+    pub mark_error: Option<String>,
     /// Time of the last point that has replaced a damaged one, while earlier points are kept.
     pub mended_ms: Option<u64>,
     /// Time before which Object Lock keeps anybody from deleting the newest point; `None` if that is not locked.
@@ -64,6 +71,8 @@ pub struct FullBackup {
     /// Time since which every file of the newest point has been read back intact. Until then, with `backup.url`, the
     /// time at which a requested check has last passed.
     pub verified_ms: Option<u64>,
+    /// Checks of all points; `None` unless the newest one can be restored.
+    pub read_back: Option<ReadBack>,
     /// Failure of the last attempt to read files back.
     pub verify_error: Option<String>,
     /// Work in progress.
@@ -83,6 +92,24 @@ pub struct FullBackup {
     pub served_ms: u64,
     /// Failure of the last run that has ended.
     pub error: Option<String>,
+}
+
+/// Cost and results of reading back all points of the store's present history.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ReadBack {
+    /// Number of the points.
+    pub points: u64,
+    /// Bytes of their intact files, each of which counts once.
+    pub len_bytes: u64,
+    /// Time in milliseconds in which `len_bytes` are read once; `None` if files are read only on request.
+    pub period_ms: Option<u64>,
+    /// Time since which all of `len_bytes` have been read, in milliseconds since 1970; `None` if some never were.
+    pub verified_ms: Option<u64>,
+    /// Numbers of the points that have missing or damaged files, the oldest first.
+    pub damaged_points: Vec<u64>,
+    /// Number of the points that are not read, because the store lacks their master key.
+    pub points_without_key: u64,
 }
 
 /// Part of a store that a restore from its backups would lack.
@@ -136,7 +163,7 @@ cairn_types::words! {
     pub enum BackupActivity {
         /// A new backup is being written.
         Snapshot = "snapshot",
-        /// The newest backup is being read back.
+        /// Files of the backup are being read back.
         Verify = "verify",
     }
 }

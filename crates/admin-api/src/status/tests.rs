@@ -89,7 +89,7 @@ fn kinds_of_findings_have_their_released_words() {
          certificate-expiring, certificate-renewal-due, meta-node-unreachable, not-voter, replica-behind, replica-stopped, \
          replicas-differ, histories-differ, meta-disk-full, metadata-damaged, backup-stale, \
          backup-misconfigured, place-missing, other-copy, quiet-in-use, empty-store, backup-failing, \
-         backup-missing, no-backup, backup-holding, backup-lock, backup-retention, \
+         backup-missing, no-backup, backup-damaged, backup-holding, backup-lock, backup-retention, \
          storage-node-unreachable, storage-node-cut-off, disk-missing, disk-replaced, disk-out-of-service, \
          disk-full, damaged-cells, redundancy-unconfirmed, degraded-blobs, unreadable-blobs, pool-degraded, \
          no-write-quorum, writes-refused, master-key, vault-token-rejected, disk-nearly-full, \

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::backup::{BackupCall, PointList, PointsRequest};
-use cairn_admin_api::status::{FindingKind, FullBackup};
+use cairn_admin_api::status::{BackupGapKind, FindingKind, FullBackup};
 use cairn_status::inspect::backup::history::{NO_BACKUP_WHILE_QUIET, follows_from_quiet};
 use cairn_status::inspect::backup::metadata::{Backup, NO_BACKUP, writer};
 use cairn_status::inspect::backup::{everything, gaps, views};
@@ -100,7 +100,11 @@ fn describe(manager: &ClusterManager, metadata: &MetadataReport) -> Backup {
     let full = views::combine(metadata);
     let not_covered = gaps::find(&manager.topology.current(), metadata, full.as_ref());
     let backup = match full {
-        Some(full) => of_everything(manager, metadata, full),
+        Some(full) => {
+            let mut kinds = not_covered.iter().map(|gap| gap.kind.known());
+            let has_tiers = kinds.any(|kind| kind == Some(BackupGapKind::ColdTiers));
+            of_everything(manager, metadata, full, has_tiers)
+        }
         None => with_scope(manager, Backup::of(metadata)),
     };
     Backup {
@@ -121,7 +125,7 @@ fn with_scope(manager: &ClusterManager, mut backup: Backup) -> Backup {
     backup
 }
 
-fn of_everything(manager: &ClusterManager, metadata: &MetadataReport, full: FullBackup) -> Backup {
+fn of_everything(manager: &ClusterManager, metadata: &MetadataReport, full: FullBackup, has_tiers: bool) -> Backup {
     let now_ms = manager.meta.clock().now().as_millis();
     let is_requested = full.is_requested();
     let mut findings = views::check(metadata);
@@ -130,6 +134,7 @@ fn of_everything(manager: &ClusterManager, metadata: &MetadataReport, full: Full
     findings.extend(everything::check_state(&full, now_ms));
     let scope = match (full.restorable_ms, full.lack()) {
         (None, _) => String::new(),
+        (Some(_), None) if has_tiers => ", with all objects outside cold tiers".to_owned(),
         (Some(_), None) => ", with all objects".to_owned(),
         (Some(_), Some(lack)) => format!(", without {lack}"),
     };
@@ -151,6 +156,7 @@ fn of_everything(manager: &ClusterManager, metadata: &MetadataReport, full: Full
         snapshot_ms: full.restorable_ms,
         snapshot_bytes: full.len_bytes,
         verified_ms: full.verified_ms,
+        read_back: full.read_back,
         activity: full.activity,
         activity_bytes: full.activity_bytes,
         activity_total_bytes: full.activity_total_bytes,

@@ -73,18 +73,33 @@ impl Inventory {
         known: &mut KnownSizes,
     ) -> Result<(), Error> {
         for id in &point.volumes {
-            let size = if let Some(size) = point.sizes.get(id).or_else(|| known.0.get(id)) {
-                *size
-            } else {
-                let size = Volume::load(&self.archive, id).await?.size();
-                *known.0.entry(id.clone()).or_insert(size)
-            };
+            let size = point.sizes.get(id).copied();
+            let size = self.check_volume(id, size, known).await?;
             point.sizes.insert(id.clone(), size);
-            if let Some(name) = self.first_damage(id, size) {
-                return Err(Error::Damaged(self.archive.path(&name)));
-            }
         }
         Ok(())
+    }
+
+    /// Like `check`, for one volume. Returns its size, which is read unless `size` or `known` has it.
+    ///
+    /// # Errors
+    /// As for `check`.
+    pub(crate) async fn check_volume(
+        &self,
+        id: &str,
+        size: Option<VolumeSize>,
+        known: &mut KnownSizes,
+    ) -> Result<VolumeSize, Error> {
+        let size = if let Some(size) = size.or_else(|| known.0.get(id).copied()) {
+            size
+        } else {
+            let size = Volume::load(&self.archive, id).await?.size();
+            *known.0.entry(id.to_owned()).or_insert(size)
+        };
+        match self.first_damage(id, size) {
+            Some(name) => Err(Error::Damaged(self.archive.path(&name))),
+            None => Ok(size),
+        }
     }
 
     /// Returns the ids of all volumes that have a list.

@@ -7,6 +7,7 @@
 //! No lock is shorter than the bucket's default. Locks are in compliance mode, unless a default in governance mode
 //! outlasts the retention: a version has only one lock, and no setting requires an irrevocable one of that length.
 
+mod confirmation;
 pub(super) mod locker;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,10 @@ pub(crate) use volume_locks::VolumeLocks;
 
 /// Time by which a point may be ahead of the place's clock. A later point is locked as if it were not.
 const LEAD_MAX_MS: u64 = 60 * 60 * 1000;
+
+/// Obstacle of a place that has had locks.
+pub(super) const NO_OBJECT_LOCK: &str =
+    "the bucket reports no Object Lock, although earlier backups were locked";
 
 impl Archive {
     /// Returns the archive for one backup, which locks its point for `retention` if the place has Object Lock.
@@ -106,10 +111,7 @@ impl Archive {
                 .await?
                 .has_lock_after(locker.now_ms())
         {
-            obstacles.push(
-                "the bucket reports no Object Lock, although earlier backups were locked"
-                    .to_owned(),
-            );
+            obstacles.push(NO_OBJECT_LOCK.to_owned());
         }
         Ok(Lock {
             until_ms,

@@ -13,6 +13,7 @@ use crate::archive::{Archive, Inventory, KnownSizes};
 use crate::error::Error;
 use crate::points::lacking_imports;
 use crate::schedule::Site;
+use crate::verification::Checks;
 
 /// Maximum number of points on a page. Each is read from the place.
 const PAGE_LEN_MAX: usize = 100;
@@ -51,15 +52,17 @@ async fn read_page(site: &Site, present_ms: u64, request: PointsRequest) -> Resu
     let mut inventories = BTreeMap::new();
     let mut sizes = KnownSizes::default();
     for (number, archive) in all {
-        let inventory = match inventories.entry(archive.history_ms) {
+        let (inventory, checks) = match inventories.entry(archive.history_ms) {
             Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(new) => new.insert(Inventory::take(archive).await?),
+            Entry::Vacant(new) => {
+ new.insert((Inventory::take(archive).await?, archive.checks().await?))
+}
         };
         list.points.push(PointSummary {
             number,
             history_ms: archive.history_ms,
             is_of_present_history: archive.history_ms == present_ms,
-            ..summarize(archive, number, inventory, &mut sizes).await?
+            ..summarize(archive, number, inventory, checks, &mut sizes).await?
         });
     }
     Ok(list)
@@ -70,6 +73,7 @@ async fn summarize(
     archive: &Archive,
     number: u64,
     inventory: &Inventory,
+    checks: &Checks,
     sizes: &mut KnownSizes,
 ) -> Result<PointSummary, Error> {
     let mut point = match archive.point(number).await {
@@ -87,6 +91,9 @@ async fn summarize(
         Err(error @ (Error::Damaged(_) | Error::Key(_))) => defects.push(error.to_string()),
         checked => checked?,
     }
+    let verified_ms = checks.verified_ms(point.volumes());
+    let verified_ms = verified_ms.filter(|_| defects.is_empty());
+    archive.confirm_point_lock(&mut point).await?;
     if point.unreadable_blobs > 0 {
         defects.push(format!(
             "lacks {}",
@@ -100,6 +107,7 @@ async fn summarize(
         objects: point.objects,
         sent_bytes: point.sent_bytes,
         defects,
+        verified_ms,
         locked_until_ms: point.lock.until_ms,
         can_browse: point.contents.is_some(),
         ..PointSummary::default()

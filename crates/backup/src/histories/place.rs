@@ -18,7 +18,8 @@ use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
 use cairn_cluster_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_meta::BackupStore;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
-use cairn_runtime::polling;
+use cairn_runtime::{Mutex, polling};
+use cairn_s3_client::is_key_refusal;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{Control, MaintenanceMutation, QUIET_VERSION};
 use cairn_workers::IsResponsible;
@@ -40,6 +41,9 @@ const ADVANCE_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Time for which one check covers the many requests of a clean-up, of transitions, or of a backup to a bucket.
 const BATCH_GRACE: Duration = Duration::from_secs(1);
+
+/// Time for which writes of the mark may fail before that is reported.
+const UNWRITTEN_GRACE: Duration = Duration::from_hours(1);
 
 const QUIET: &str = "the store is quiet: if it is the real one, run `cairn admin promote`";
 
@@ -74,6 +78,8 @@ pub(super) struct Place {
     fence: OnceLock<Fence>,
     /// Stays locked during a check.
     progress: tokio::sync::Mutex<Progress>,
+    /// Monotonic time since which each write of the mark has failed, and the last failure.
+    mark_failure: Mutex<Option<(Duration, String)>>,
 }
 
 /// Part that all places of a process share.
@@ -120,6 +126,7 @@ impl Place {
             connection: OnceLock::new(),
             fence: OnceLock::new(),
             progress: tokio::sync::Mutex::default(),
+            mark_failure: Mutex::default(),
         })
     }
 
@@ -147,6 +154,21 @@ impl Place {
 
     pub(super) fn set_fence(&self, fence: Fence) {
         self.fence.get_or_init(|| fence);
+    }
+
+    /// Returns the reason why the mark has not been replaced for a long time. A clone of the store goes unnoticed then.
+    pub(super) fn lasting_mark_failure(&self) -> Option<String> {
+        let now = self.connection.get()?.meta.clock().monotonic();
+        let (since, reason) = self.mark_failure.lock().clone()?;
+        (now >= since + polling::scaled(UNWRITTEN_GRACE)).then_some(reason)
+    }
+
+    /// Records the outcome of a write of the mark at the monotonic time `now`.
+    fn note_mark_write(&self, written: &io::Result<()>, now: Duration) {
+        let mut failure = self.mark_failure.lock();
+        let since = failure.as_ref().map_or(now, |(since, _)| *since);
+        let error = written.as_ref().err();
+        *failure = error.map(|error| (since, error.to_string()));
     }
 
     /// Checks the mark regularly while this process leads the root group, and at once after a promotion. Runs forever.
@@ -202,7 +224,7 @@ impl Place {
             return Ok(None);
         }
         let checked = Box::pin(self.check(connection, &mut progress, access)).await;
-        let refusal = checked.map_err(|error| io::Error::other(format!("{error:#}")))?;
+        let refusal = checked.map_err(as_io_error)?;
         progress.passed = refusal.is_none().then_some((now, access));
         Ok(refusal)
     }
@@ -370,11 +392,10 @@ impl Place {
             progress.unwritten = Some(mark);
             // The token is durable before anybody can read it.
             own.remember(&connection.records, mark).await?;
-            match self
-                .files
-                .put(&path, serde_json::to_vec(&mark)?.into())
-                .await
-            {
+            let encoded = serde_json::to_vec(&mark)?;
+            let written = self.files.put(&path, encoded.into()).await;
+            self.note_mark_write(&written, now);
+            match written {
                 Ok(()) => {
                     progress.advanced_at = Some(now);
                     progress.unwritten = None;
@@ -446,5 +467,15 @@ impl Place {
             Kind::StateDirectory => vec![of_everything],
             Kind::Tier(_) => Vec::new(),
         }
+    }
+}
+
+/// Converts the failure of a check. A refusal of the key stays recognizable. The kind is always `Other`, because
+/// callers take other kinds for the place's reply to their own request.
+fn as_io_error(error: anyhow::Error) -> io::Error {
+    let text = format!("{error:#}");
+    match error.downcast::<io::Error>() {
+        Ok(cause) if cause.kind() == io::ErrorKind::Other && is_key_refusal(&cause) => cause,
+        _ => io::Error::other(text),
     }
 }

@@ -110,6 +110,11 @@ impl SharedPlaces {
         self.backup_directory.clone()
     }
 
+    /// Returns the reason why the mark in the backup's place has not been replaced for a long time, if it has not.
+    pub(crate) fn backup_mark_failure(&self) -> Option<String> {
+        self.backup.as_ref()?.lasting_mark_failure()
+    }
+
     /// Returns the name by which other copies and the list of points describe this store.
     pub(crate) fn server_name(&self) -> &str {
         &self.server_name

@@ -52,6 +52,17 @@ impl BackupStore for BucketStore {
         self.bucket.lengths(folder)
     }
 
+    async fn find_archived(&self, folder: &str) -> io::Result<Option<String>> {
+        let Some(name) = self.bucket.first_in_archive_class(folder).await? else {
+            return Ok(None);
+        };
+        // At some servers the class is only a label, and at AWS the file may have been restored.
+        match self.bucket.read(&name, None, Some(0..1)).await {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(Some(name)),
+            read => read.map(|_| None),
+        }
+    }
+
     async fn delete(&self, name: &str) -> io::Result<()> {
         self.bucket.delete(name).await
     }

@@ -117,7 +117,13 @@ impl Histories {
             let mut sizes = KnownSizes::default();
             for &number in &history.numbers {
                 let (time_ms, mut contents) = match history.archive.point(number).await {
-                    Ok(point) => (point.time_ms, contents(point, &inventory, &mut sizes).await),
+                    Ok(mut point) => {
+                        // The list must also work with a place that fails in part.
+                        if history.archive.confirm_point_lock(&mut point).await.is_err() {
+                            point.lock.until_ms = None;
+                        }
+                        (point.time_ms, contents(point, &inventory, &mut sizes).await)
+                    }
                     Err(error) => (number, error.to_string()),
                 };
                 if let Some(label) = &label {

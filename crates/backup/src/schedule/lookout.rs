@@ -1,24 +1,26 @@
-//! Compares the newest point with the place, and publishes what can be restored in the status and the metrics.
+//! Compares the points with the place, and publishes what can be restored in the status and the metrics.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_admin_api::Medium;
-use cairn_admin_api::status::FullBackup;
+use cairn_admin_api::status::{FullBackup, ReadBack};
 use cairn_admin_api::units::Time;
 use cairn_crypto::KeyId;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::{error_chain, polling, threads};
+use cairn_s3_client::is_key_refusal;
 use tokio::sync::{Mutex, watch};
 
 use super::Site;
 use crate::archive::point::{Dependencies, Point};
 use crate::archive::{Archive, Inventory, KnownSizes};
 use crate::error::Error;
+use crate::histories::SharedPlaces;
 use crate::points::{LastPoint, dependencies};
-use crate::verification::Checks;
+use crate::verification::{Checks, KeptPoints, Rotation};
 
 /// Pause between two looks. In a directory, each look reads the newest point.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
@@ -54,8 +56,11 @@ pub(crate) enum Depth {
 /// State that lasts from one look to the next.
 pub(crate) struct Lookout {
     site: Arc<Site>,
+    places: SharedPlaces,
     /// Path of the place; `None` for a bucket.
     directory: Option<PathBuf>,
+    /// See `ScheduleSettings::verify_period`.
+    verify_period: Duration,
     /// Locked during a look, so that an earlier look never publishes after a later one.
     memory: Mutex<Memory>,
     tickets: watch::Sender<Tickets>,
@@ -74,6 +79,8 @@ pub(crate) struct NewestPoint {
     pub(crate) archive: Archive,
     pub(crate) point: Point,
     pub(crate) checks: Checks,
+    /// Name of a file that the place has archived.
+    archived_file: Option<String>,
 }
 
 #[derive(Default)]
@@ -92,8 +99,9 @@ struct Memory {
     /// Number of a point in which reading has found damage, with the reason. The place may not take a mark.
     read_damage: Option<(u64, String)>,
     sizes: KnownSizes,
-    /// Master keys of each point but the newest, by number.
-    older_keys: BTreeMap<u64, BTreeSet<String>>,
+    kept: KeptPoints,
+    /// Volumes that a drill could not read. They are read back next.
+    suspects: BTreeSet<String>,
     verdict: Verdict,
 }
 
@@ -109,7 +117,10 @@ enum Verdict {
     /// The place is an older copy or another disk, or the point needs another master key.
     Superseded(String),
     /// The place fails, or is not the one that has the backups.
-    Unreachable(String),
+    Unreachable {
+        reason: String,
+        is_key_refused: bool,
+    },
 }
 
 /// Schedule of a step whose duration grows with the store.
@@ -133,10 +144,12 @@ impl Pace {
 }
 
 impl Lookout {
-    pub(super) fn new(site: Arc<Site>, directory: Option<PathBuf>) -> Self {
+    pub(super) fn new(site: Arc<Site>, places: &SharedPlaces, verify_period: Duration) -> Self {
         Self {
             site,
-            directory,
+            places: places.clone(),
+            directory: places.backup_directory(),
+            verify_period,
             memory: Mutex::default(),
             tickets: watch::Sender::default(),
         }
@@ -175,6 +188,36 @@ impl Lookout {
         matches!(self.memory.lock().await.verdict, Verdict::Damaged(_))
     }
 
+    /// Returns the ids of the volumes that any point needs, except those that are known to be damaged.
+    pub(crate) async fn intact_volumes(&self) -> BTreeSet<String> {
+        let memory = self.memory.lock().await;
+        let volumes = memory.kept.intact_volumes();
+        volumes.map(|(id, _)| id.to_owned()).collect()
+    }
+
+    /// Has these volumes read back soon, whether or not they are due.
+    pub(crate) async fn suspect(&self, volumes: BTreeSet<String>) {
+        self.memory.lock().await.suspects.extend(volumes);
+    }
+
+    /// Returns the id and the bytes of each volume that is to be read back now. A suspect is returned only once.
+    pub(crate) async fn take_due(&self, checks: &Checks) -> Vec<(String, u64)> {
+        let mut memory = self.memory.lock().await;
+        let suspects = std::mem::take(&mut memory.suspects);
+        let rotation = self.rotation(&memory.kept);
+        let now_ms = self.site.now_ms();
+        let due = memory.kept.intact_volumes().filter(|(id, _)| {
+            suspects.contains(*id)
+                || rotation.is_some_and(|rotation| checks.is_due(id, rotation, now_ms))
+        });
+        due.map(|(id, len)| (id.to_owned(), len)).collect()
+    }
+
+    fn rotation(&self, kept: &KeptPoints) -> Option<Rotation> {
+        let len_bytes = kept.intact_volumes().map(|(_, len)| len).sum();
+        Rotation::new(self.verify_period, len_bytes, self.directory.is_none())
+    }
+
     /// Returns `pause` for a bucket, and no pause for a directory.
     fn in_bucket(&self, pause: Duration) -> Duration {
         match self.directory {
@@ -203,8 +246,8 @@ impl Lookout {
             .await;
             self.tickets
                 .send_modify(|tickets| tickets.served = requested);
-            if let Verdict::Unreachable(error) = &self.memory.lock().await.verdict {
-                run.fail_because(error);
+            if let Verdict::Unreachable { reason, .. } = &self.memory.lock().await.verdict {
+                run.fail_because(reason);
             }
         }
     }
@@ -251,7 +294,10 @@ impl Lookout {
                         return;
                     }
                     memory.compared = None;
-                    let verdict = Verdict::Unreachable(error_chain(&error));
+                    let verdict = Verdict::Unreachable {
+                        reason: error_chain(&error),
+                        is_key_refused: matches!(&error, Error::Io(cause) if is_key_refusal(cause)),
+                    };
                     (verdict, BUCKET_RETRY_INTERVAL)
                 }
             };
@@ -285,9 +331,13 @@ impl Lookout {
                 self.site.update(|backup| backup.medium = found);
             }
         }
-        let mut numbers = archive.numbers().await?;
-        let newest = numbers.pop_last();
-        note_older_keys(&mut memory.older_keys, archive, numbers).await?;
+        let numbers = archive.numbers().await?;
+        let newest = numbers.last().copied();
+        let now = self.site.clock.monotonic();
+        let kept = &mut memory.kept;
+        if kept.update(archive, &numbers, self.verify_period, now).await? {
+            memory.compared = None;
+        }
         if let Some(expected) = expected.filter(|expected| Some(*expected) > newest) {
             let reason = format!("the backup of {} is gone from there", Time(expected));
             return Ok(Verdict::Superseded(reason));
@@ -311,7 +361,7 @@ impl Lookout {
                 outcome
             }
             _ => {
-                let outcome = compare(archive, point, &mut memory.sizes).await?;
+                let outcome = Box::pin(compare(archive, point, memory)).await?;
                 let pause = self.in_bucket(BUCKET_FILES_INTERVAL);
                 memory
                     .files_pace
@@ -329,7 +379,7 @@ impl Lookout {
             Verdict::Intact(newest) => (Some(newest.as_ref()), None),
             Verdict::Damaged(reason)
             | Verdict::Superseded(reason)
-            | Verdict::Unreachable(reason) => (None, Some(reason)),
+            | Verdict::Unreachable { reason, .. } => (None, Some(reason)),
         };
         if let (Some(reason), None) = (defect, self.site.state().defect) {
             tracing::warn!(reason, "the newest backup cannot be restored");
@@ -337,13 +387,16 @@ impl Lookout {
         }
         let is_quiet = self.site.store.is_paused();
         self.site.update(|backup| {
-            let is_unreachable = matches!(memory.verdict, Verdict::Unreachable(_));
+            let is_unreachable = matches!(memory.verdict, Verdict::Unreachable { .. });
             if (backup.is_quiet || backup.is_unreachable) && !is_quiet && !is_unreachable {
                 backup.repeat_failed(self.site.now_ms());
             }
             backup.compared_ms = memory.compared_ms.or(backup.compared_ms);
             backup.is_quiet = is_quiet;
             backup.is_unreachable = is_unreachable;
+            backup.is_key_refused =
+                matches!(memory.verdict, Verdict::Unreachable { is_key_refused: true, .. });
+            backup.mark_error = self.places.backup_mark_failure();
             backup.defect = defect.cloned();
             backup.open_imports = Vec::from_iter(memory.present.open_imports.clone());
             self.describe(backup, newest, memory);
@@ -360,8 +413,11 @@ impl Lookout {
                 .checks
                 .passed_ms
                 .filter(|_| self.site.is_named_by_url);
-            newest.checks.verified_ms(&newest.point).or(passed_ms)
+            let verified_ms = newest.checks.verified_ms(newest.point.volumes());
+            verified_ms.or(passed_ms)
         });
+        backup.read_back = newest.map(|newest| self.summarize(&memory.kept, &newest.checks));
+        backup.archived_file = newest.and_then(|newest| newest.archived_file.clone());
         backup.len_bytes = point.map_or(0, |point| point.len_bytes);
         backup.objects = point.and_then(|point| point.objects);
         backup.locked_until_ms = point.and_then(|point| point.lock.until_ms);
@@ -374,9 +430,9 @@ impl Lookout {
         backup.is_outdated = point.is_some_and(is_rotated)
             || !backup.unsaved_imports.is_empty()
             || backup.unreadable_blobs > 0;
-        let oldest = memory.older_keys.keys().next();
+        let oldest = memory.kept.oldest();
         let mending = newest.and_then(|newest| newest.checks.mending_point);
-        backup.mended_ms = mending.filter(|number| oldest.is_some_and(|oldest| oldest < number));
+        backup.mended_ms = mending.filter(|number| oldest.is_some_and(|oldest| oldest < *number));
         if let (Some(point), None) = (point, &backup.activity) {
             backup.sent_bytes = point.sent_bytes;
         }
@@ -386,10 +442,20 @@ impl Lookout {
             let lost = dependencies::lost_keys(&memory.present, &self.site.keys);
             backup.master_keys = key_ids(needed.difference(&lost));
         }
-        let older: BTreeSet<_> = memory.older_keys.values().flatten().collect();
-        let mut older = key_ids(older.into_iter());
+        let mut older = key_ids(memory.kept.older_keys().iter());
         older.retain(|id| !backup.master_keys.contains(id));
         backup.older_master_keys = older;
+    }
+
+    fn summarize(&self, kept: &KeptPoints, checks: &Checks) -> ReadBack {
+        ReadBack {
+            points: kept.count(),
+            len_bytes: kept.intact_volumes().map(|(_, len)| len).sum(),
+            period_ms: self.rotation(kept).map(Rotation::round_ms),
+            verified_ms: checks.verified_ms(kept.intact_volumes()),
+            damaged_points: kept.damaged(),
+            points_without_key: kept.count_without_key(),
+        }
     }
 }
 
@@ -398,14 +464,15 @@ fn key_ids<'a>(stored: impl Iterator<Item = &'a String>) -> Vec<KeyId> {
     stored.filter_map(|text| KeyId::parse(text)).collect()
 }
 
-/// Compares the files of a point with the place. The inner error describes a defect.
+/// Compares the files of all points with the place. The inner error describes a defect of `point`, the newest one.
 async fn compare(
     archive: &Archive,
     mut point: Point,
-    sizes: &mut KnownSizes,
+    memory: &mut Memory,
 ) -> Result<Result<Arc<NewestPoint>, String>, Error> {
     let inventory = Inventory::take(archive).await?;
-    match inventory.check(&mut point, sizes).await {
+    memory.kept.compare(&inventory, &mut memory.sizes).await?;
+    match inventory.check(&mut point, &mut memory.sizes).await {
         Err(error @ Error::Damaged(_)) => return Ok(Err(error.to_string())),
         checked => checked?,
     }
@@ -413,28 +480,11 @@ async fn compare(
     if checks.doubted_point == Some(point.number) {
         return Ok(Err("its last check has not passed".to_owned()));
     }
+    archive.confirm_locks(&mut point).await?;
     Ok(Ok(Arc::new(NewestPoint {
         archive: archive.clone(),
         point,
         checks,
+        archived_file: archive.find_archived().await?,
     })))
-}
-
-/// Makes `keys` list the master keys of exactly these points. Reads each point once.
-async fn note_older_keys(
-    keys: &mut BTreeMap<u64, BTreeSet<String>>,
-    archive: &Archive,
-    mut numbers: BTreeSet<u64>,
-) -> Result<(), Error> {
-    keys.retain(|number, _| numbers.remove(number));
-    for number in numbers {
-        let needed = match archive.point(number).await {
-            Ok(point) => point.master_keys(),
-            Err(Error::Key(id)) => [id.to_string()].into(),
-            Err(Error::Damaged(_)) => BTreeSet::new(),
-            Err(error) => return Err(error),
-        };
-        keys.insert(number, needed);
-    }
-    Ok(())
 }

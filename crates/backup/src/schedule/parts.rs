@@ -23,7 +23,7 @@ pub struct ScheduleSettings {
     pub interval: Duration,
     /// Age at which a point is deleted, counted from the newest one.
     pub retention: Duration,
-    /// Time within which each file of the newest point is read back; 0 for only on request.
+    /// Time within which each file of all points is read back; 0 for only on request.
     pub verify_period: Duration,
     /// Whether `backup.url` names the place. That name begins no locks, leaves the gauges `cairn_backup_…` to the
     /// metadata's backup, and keeps showing the last requested check after later points.

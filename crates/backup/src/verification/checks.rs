@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::Duration;
 
+use cairn_runtime::millis;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::Archive;
@@ -14,7 +16,7 @@ const FILE: &str = "checks";
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Bytes below which a day's share is not divided further. A backup of this size is read completely every day.
+/// Bytes below which a day's share in a directory is not divided further. A backup of this size is read every day.
 const SHARE_BYTES_MIN: u64 = 1 << 30;
 
 /// Error numbers with which Linux reports a bad sector (`EIO`) or a wrong checksum (`EBADMSG`, `EUCLEAN`).
@@ -37,43 +39,63 @@ pub(crate) struct Checks {
     pub(crate) read_ms: BTreeMap<String, u64>,
 }
 
+/// Division of the volumes into shares, of which one is read in each step.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Rotation {
+    /// A day, unless the period is shorter.
+    step_ms: u64,
+    shares: u64,
+}
+
+impl Rotation {
+    /// Divides `len_bytes` so that each volume is read within `period`; `None` if that is 0. Downloads from a bucket
+    /// may cost money, so a volume there is not read more often than that.
+    pub(crate) fn new(period: Duration, len_bytes: u64, is_bucket: bool) -> Option<Self> {
+        let period_ms = millis(period);
+        let step_ms = period_ms.min(DAY_MS);
+        let steps = period_ms.checked_div(step_ms)?;
+        let shares = if is_bucket {
+            steps
+        } else {
+            len_bytes.div_ceil(SHARE_BYTES_MIN).clamp(1, steps)
+        };
+        Some(Self { step_ms, shares })
+    }
+
+    /// Returns the time in which each volume is read once, in milliseconds.
+    pub(crate) const fn round_ms(self) -> u64 {
+        self.step_ms * self.shares
+    }
+
+    /// Returns the number of the round that a volume is in. Its id assigns it the step in which its rounds begin, so
+    /// that the steps get equal shares, and no position has to outlast a restart.
+    fn round(self, id: &str, time_ms: u64) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        id.hash(&mut hasher);
+        (time_ms / self.step_ms + hasher.finish() % self.shares) / self.shares
+    }
+}
+
 impl Checks {
-    /// Records a new point, and forgets the volumes that only earlier points need.
+    /// Records a new point.
     pub(crate) fn add_point(&mut self, point: &Point) {
         self.newest_point = Some(point.number);
         self.doubted_point = None;
-        self.read_ms.retain(|id, _| point.volumes.contains(id));
     }
 
-    /// Returns the time since which every file of a point has been read back; `None` if some never were.
-    pub(crate) fn verified_ms(&self, point: &Point) -> Option<u64> {
-        let times = point.volumes.iter().map(|id| self.read_ms.get(id).copied());
+    /// Returns the time since which all these volumes have been read back; `None` if some never were.
+    pub(crate) fn verified_ms<'a>(
+        &self,
+        volumes: impl Iterator<Item = (&'a str, u64)>,
+    ) -> Option<u64> {
+        let times = volumes.map(|(id, _)| self.read_ms.get(id).copied());
         times.min().flatten()
     }
 
-    /// Returns the volumes to read now, with their bytes, so that each is read within `period_ms`; none if that is 0.
-    ///
-    /// A new volume is due at once. After that, its id assigns it one day of the period, so that the days get equal
-    /// shares, and no position has to outlast a restart.
-    pub(crate) fn due<'a>(
-        &self,
-        point: &'a Point,
-        period_ms: u64,
-        now_ms: u64,
-    ) -> Vec<(&'a str, u64)> {
-        let step_ms = period_ms.min(DAY_MS);
-        let Some(steps) = period_ms.checked_div(step_ms) else {
-            return Vec::new();
-        };
-        let shares = point.len_bytes.div_ceil(SHARE_BYTES_MIN).clamp(1, steps);
-        let is_due = |id: &str| {
-            let mut hasher = DefaultHasher::new();
-            id.hash(&mut hasher);
-            let round = |time_ms: u64| (time_ms / step_ms + hasher.finish() % shares) / shares;
-            let read_ms = self.read_ms.get(id);
-            read_ms.is_none_or(|read_ms| round(*read_ms) != round(now_ms))
-        };
-        point.volumes().filter(|(id, _)| is_due(id)).collect()
+    /// Whether a volume is new, or has not been read in its present round.
+    pub(crate) fn is_due(&self, id: &str, rotation: Rotation, now_ms: u64) -> bool {
+        let read_ms = self.read_ms.get(id);
+        read_ms.is_none_or(|read_ms| rotation.round(id, *read_ms) != rotation.round(id, now_ms))
     }
 }
 
@@ -140,33 +162,44 @@ mod tests {
     }
 
     /// Reads what is due, and returns the number of volumes.
-    fn read(checks: &mut Checks, point: &Point, now_ms: u64) -> usize {
-        let due = checks.due(point, 30 * DAY_MS, now_ms);
-        let times = due.iter().map(|(id, _)| ((*id).to_owned(), now_ms));
-        checks.read_ms.extend(times);
-        due.len()
+    fn read(checks: &mut Checks, point: &Point, is_bucket: bool, now_ms: u64) -> usize {
+        let rotation = Rotation::new(Duration::from_hours(30 * 24), point.len_bytes, is_bucket);
+        let mut due = point.volumes.clone();
+        due.retain(|id| checks.is_due(id, rotation.unwrap(), now_ms));
+        let count = due.len();
+        checks.read_ms.extend(due.into_iter().map(|id| (id, now_ms)));
+        count
     }
 
     #[test]
     fn large_backup_is_read_in_daily_shares_within_the_period() {
         let mut checks = Checks::default();
         let point = point(900);
-        assert_eq!(checks.verified_ms(&point), None);
-        assert_eq!(read(&mut checks, &point, 0), 900);
+        assert_eq!(checks.verified_ms(point.volumes()), None);
+        assert_eq!(read(&mut checks, &point, false, 0), 900);
         for now_ms in (1..35).map(|day| day * DAY_MS) {
-            assert!((5..70).contains(&read(&mut checks, &point, now_ms)));
-            assert_eq!(read(&mut checks, &point, now_ms + 1), 0);
-            assert!(now_ms - checks.verified_ms(&point).unwrap() < 30 * DAY_MS);
+            assert!((5..70).contains(&read(&mut checks, &point, false, now_ms)));
+            assert_eq!(read(&mut checks, &point, false, now_ms + 1), 0);
+            assert!(now_ms - checks.verified_ms(point.volumes()).unwrap() < 30 * DAY_MS);
         }
     }
 
     #[test]
-    fn small_backup_is_read_daily_and_a_new_volume_at_once() {
+    fn small_backup_in_a_directory_is_read_daily_and_a_new_volume_at_once() {
         let mut checks = Checks::default();
-        assert_eq!(read(&mut checks, &point(3), 0), 3);
-        assert_eq!(read(&mut checks, &point(3), DAY_MS), 3);
-        assert_eq!(checks.verified_ms(&point(4)), None);
-        assert!(checks.due(&point(4), 0, DAY_MS).is_empty());
-        assert_eq!(read(&mut checks, &point(4), DAY_MS), 1);
+        assert_eq!(read(&mut checks, &point(3), false, 0), 3);
+        assert_eq!(read(&mut checks, &point(3), false, DAY_MS), 3);
+        assert_eq!(checks.verified_ms(point(4).volumes()), None);
+        assert_eq!(read(&mut checks, &point(4), false, DAY_MS), 1);
+        assert!(Rotation::new(Duration::ZERO, 1, false).is_none());
+    }
+
+    #[test]
+    fn bucket_is_downloaded_once_in_each_period_however_small_the_backup() {
+        let mut checks = Checks::default();
+        let point = point(3);
+        assert_eq!(read(&mut checks, &point, true, 0), 3);
+        let counts = (1..=90).map(|day| read(&mut checks, &point, true, day * DAY_MS));
+        assert_eq!(counts.sum::<usize>(), 3 * 3);
     }
 }

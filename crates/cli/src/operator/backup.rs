@@ -9,8 +9,8 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use cairn_admin::backup::{BackupRequest, REQUEST_PATH, STATUS_PATH};
-use cairn_admin_api::status::BackupActivity;
-use cairn_admin_api::units::{Seconds, Size, Time, span};
+use cairn_admin_api::status::{BackupActivity, ReadBack};
+use cairn_admin_api::units::{Seconds, Size, Time, counted, span};
 use cairn_status::inspect::backup::metadata::{Backup, NO_BACKUP};
 use clap::{Args, Subcommand};
 
@@ -120,6 +120,9 @@ impl Text for Backup {
             writeln!(f, "snapshot    {taken}, {size}")?;
             writeln!(f, "verified    {}", age(self.verified_ms, "not yet"))?;
         }
+        if let Some(read_back) = &self.read_back {
+            writeln!(f, "read-back   {}", read_back_text(read_back, self.now_ms))?;
+        }
         if let Some(retention_ms) = self.retention_ms {
             writeln!(f, "retention   {}", Seconds(retention_ms / 1000))?;
         }
@@ -129,7 +132,7 @@ impl Text for Backup {
         if self.mended_ms.is_some() {
             writeln!(
                 f,
-                "mended      {}, after damage was found: `cairn restore --list` shows the state of older backups",
+                "mended      {}, after damage was found: `cairn admin backup list` shows the state of older backups",
                 age(self.mended_ms, "")
             )?;
         }
@@ -172,6 +175,32 @@ impl Text for Backup {
 /// Returns the clause with the time left; empty if that is not known.
 pub(super) fn time_left(time_left_ms: Option<u64>) -> String {
     time_left_ms.map_or_else(String::new, |ms| format!(", about {} left", span(ms)))
+}
+
+/// Describes the bytes that the checks read, and the age of their results.
+fn read_back_text(read_back: &ReadBack, now_ms: u64) -> String {
+    let size = Size(read_back.len_bytes);
+    let checked = read_back.points.saturating_sub(read_back.points_without_key);
+    let points = counted(checked, "point");
+    let mut parts = vec![match read_back.period_ms {
+        Some(period_ms) => format!(
+            "{size} of {points} every {}, and new files at once",
+            Seconds(period_ms / 1000)
+        ),
+        None => format!("{size} of {points}, only on request"),
+    }];
+    parts.push(match read_back.verified_ms {
+        Some(time_ms) => format!(
+            "all read within the last {}",
+            Seconds(now_ms.saturating_sub(time_ms) / 1000)
+        ),
+        None => "not all read yet".to_owned(),
+    });
+    if read_back.points_without_key > 0 {
+        let others = counted(read_back.points_without_key, "point");
+        parts.push(format!("{others} under another master key not at all"));
+    }
+    parts.join("; ")
 }
 
 fn lock_text(backup: &Backup) -> String {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use askama::Template;
 use cairn_admin::backup::{self, BackupRequest};
-use cairn_admin_api::status::BackupActivity;
+use cairn_admin_api::status::{BackupActivity, ReadBack};
 use cairn_status::inspect::backup::metadata::Backup;
 
 use super::points::PointTable;
@@ -84,6 +84,15 @@ fn progress(backup: &Backup) -> String {
             text::backup::with_time_left(amount, format::duration(left_ms.div_ceil(1000)))
         }
         None => amount,
+    }
+}
+
+/// Describes the bytes that the checks read.
+fn read_back_rate(read_back: &ReadBack) -> String {
+    let size = format::size(read_back.len_bytes);
+    match read_back.period_ms {
+        Some(period_ms) => text::backup::read_back_rate(size, format::duration(period_ms / 1000)),
+        None => text::backup::read_back_on_request().to_owned(),
     }
 }
 

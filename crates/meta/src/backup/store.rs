@@ -61,6 +61,14 @@ pub trait BackupStore: Send + Sync {
             .boxed()
     }
 
+    /// Returns the name of a file in `folder` that the place lists, but has archived, so that it cannot be read now.
+    ///
+    /// # Errors
+    /// The place cannot be listed.
+    async fn find_archived(&self, _folder: &str) -> io::Result<Option<String>> {
+        Ok(None)
+    }
+
     /// Deletes a file if it exists.
     ///
     /// # Errors

@@ -99,6 +99,10 @@ fn is_source_missing(status: &ClusterStatus, kind: FindingKind) -> bool {
             status.survives.is_none() || !status.problems.is_empty()
         }
         Kind::ReplicasDiffer => lacks_node,
+        Kind::BackupDamaged => {
+            let backup = status.full_backup.as_ref();
+            backup.is_some_and(|backup| backup.read_back.is_none())
+        }
         Kind::BackupStale
         | Kind::BackupFailing
         | Kind::BackupLock

@@ -142,6 +142,8 @@ rows! {
         "If the directories were mistyped, clients do not find their objects.";
     NoBackup => SERVING, "No backup of the objects",
         "Objects that are lost with their disks cannot be restored.";
+    BackupDamaged => SERVING, "Older backups are damaged",
+        "Files that only these backups have may not come back. The newest backup is intact.";
     BackupHolding => SERVING, "Old copies kept for the backup",
         "Converted objects take their space twice, so that a restore can still read them.";
     BackupLock => SERVING, "The backup's lock needs attention",

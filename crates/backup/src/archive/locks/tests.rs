@@ -385,3 +385,30 @@ async fn bucket_without_object_lock_needs_no_further_permission() {
         assert_eq!(setup.lock_days(""), [0; 6]);
     }
 }
+
+#[tokio::test]
+async fn locks_that_the_place_has_lost_are_not_claimed_and_the_next_backup_sets_them_again() {
+    for folder in ["/points/", "/volumes/"] {
+        let setup = Setup::new();
+        let first = setup.back_up(100, None).await;
+        let confirmed = async |number| {
+            let mut point = setup.archive.point(number).await.unwrap();
+            setup.archive.confirm_locks(&mut point).await.unwrap();
+            point.lock
+        };
+        assert_eq!(confirmed(first.number).await.until_ms, Some(110 * DAY_MS));
+        for (key, versions) in &mut setup.server.0.lock().objects {
+            if key.contains(folder) {
+                versions[0].locked_until_ms = 0;
+            }
+        }
+
+        let lock = confirmed(first.number).await;
+        assert_eq!(lock.until_ms, None, "{folder}");
+        assert!(lock.obstacle.unwrap().contains("lacks locks"));
+
+        let second = setup.back_up(101, Some(&first)).await;
+        let lock = confirmed(second.number).await;
+        assert_eq!((lock.until_ms, lock.obstacle), (Some(111 * DAY_MS), None));
+    }
+}

@@ -9,6 +9,7 @@ use cairn_meta::{VersionLock, VersionedFile};
 use futures::{FutureExt, StreamExt, TryStreamExt, future, stream};
 use serde::{Deserialize, Serialize};
 
+use super::confirmation::{SAMPLED_VOLUMES, locked_until};
 use super::locker::{Locker, PUT_RETENTION};
 use crate::archive::Archive;
 use crate::archive::layout::VolumeSize;
@@ -81,6 +82,24 @@ impl VolumeLocks {
         self.0.values().any(|lock| lock.until_ms > time_ms)
     }
 
+    /// Whether the place has the recorded locks of a sample of `volumes`.
+    async fn are_confirmed(
+        &self,
+        versions: Versions<'_>,
+        volumes: &BTreeMap<String, VolumeSize>,
+    ) -> Result<bool, Error> {
+        let recorded = volumes.keys().filter_map(|id| self.0.get_key_value(id));
+        let sample: Vec<_> = recorded.take(SAMPLED_VOLUMES).collect();
+        for (id, lock) in sample {
+            let path = versions.archive.path(&format!("volumes/{id}"));
+            let found = locked_until(versions.place, &path, &lock.version, lock.until_ms).await?;
+            if found < Some(lock.until_ms) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// Returns the locks that have not ended, of the volumes that are in the place, and of those that were just written.
     async fn updated(&self, versions: Versions<'_>, locker: &Locker) -> Result<Self, Error> {
         let mut updated = Self::default();
@@ -115,6 +134,9 @@ pub(super) async fn extend(
 ) -> Result<Option<String>, Error> {
     let archive = versions.archive;
     let mut stored = VolumeLocks::load(archive).await?;
+    if !stored.are_confirmed(versions, volumes).await? {
+        stored = VolumeLocks::default();
+    }
     let mut volume_locks = stored.updated(versions, locker).await?;
     let mut due = Vec::from_iter(volumes.clone());
     due.retain(|(id, _)| !volume_locks.is_locked_after(id, needed_ms.saturating_sub(1)));

@@ -36,6 +36,10 @@ impl BackupStore for Place {
         self.files.lengths(folder)
     }
 
+    async fn find_archived(&self, folder: &str) -> io::Result<Option<String>> {
+        self.files.find_archived(folder).await
+    }
+
     async fn delete(&self, name: &str) -> io::Result<()> {
         self.require(Access::Delete, name).await?;
         self.files.delete(name).await

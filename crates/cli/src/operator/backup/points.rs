@@ -45,6 +45,7 @@ fn text(list: &PointList) -> String {
         .optional("SENT", |point| {
             point.is_readable().then_some(Size(point.sent_bytes))
         })
+        .optional("VERIFIED", |point| point.verified_ms.map(Time))
         .optional("LOCKED UNTIL", |point| point.locked_until_ms.map(Time))
         .optional("NOTES", |point| notes(point))
         .finish();

@@ -3,7 +3,7 @@
 use cairn_admin_api::status::{
     ClusterStatus, Finding, FindingKind, FullBackup, ServerStatus, Subject,
 };
-use cairn_admin_api::units::{Seconds, listed, span};
+use cairn_admin_api::units::{Seconds, Time, counted, listed, span};
 
 /// Time in milliseconds by which a backup may be later than two intervals.
 const GRACE_MS: u64 = 60 * 60 * 1000;
@@ -43,6 +43,7 @@ pub fn check_state(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
         ];
     }
     let mut findings = Vec::from_iter(check_point(backup, now_ms));
+    findings.extend(check_archived(backup));
     // A defect, and nothing else in these findings, may quote the error of the last attempt.
     let is_reported = |error: &&String| {
         backup
@@ -68,6 +69,10 @@ pub fn check_state(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
                 ),
         );
     }
+    if findings.is_empty() {
+        findings.extend(check_mark(backup));
+    }
+    findings.extend(check_older_points(backup));
     if let Some(obstacle) = &backup.lock_obstacle {
         let message = match backup.locked_until_ms {
             Some(_) => format!("the backup at {place} is locked, but {obstacle}"),
@@ -80,6 +85,44 @@ pub fn check_state(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
     }
     findings.extend(check_retention(backup));
     findings
+}
+
+/// Reports files that the bucket lists as usual, but does not hand out.
+fn check_archived(backup: &FullBackup) -> Option<Finding> {
+    let place = &backup.location;
+    let cause = format!(
+        "the backup at {place} cannot be restored now, because its bucket has archived files such as {}",
+        backup.archived_file.as_ref()?
+    );
+    let cure = "at the bucket's server, remove the rule that moves files to GLACIER or DEEP_ARCHIVE, and restore them first";
+    let finding = FindingKind::BackupStale.about(Subject::Place(place.clone()), cause);
+    Some(finding.cure(cure))
+}
+
+/// Warns of a mark that cannot be replaced, although backups succeed.
+fn check_mark(backup: &FullBackup) -> Option<Finding> {
+    let place = &backup.location;
+    let cause = format!(
+        "the file `mark` at {place} cannot be replaced, so a clone of this store would go unnoticed: {}",
+        backup.mark_error.as_ref()?
+    );
+    let cure = "if the bucket has versioning, give it a lifecycle rule that expires noncurrent versions";
+    let finding = FindingKind::BackupFailing.about(Subject::Place(place.clone()), cause);
+    Some(finding.cure(cure))
+}
+
+/// Warns of damage that no new backup can mend.
+fn check_older_points(backup: &FullBackup) -> Option<Finding> {
+    let place = &backup.location;
+    let damaged = &backup.read_back.as_ref()?.damaged_points;
+    let cause = format!(
+        "{} at {place} cannot be restored completely, the latest from {}",
+        counted(damaged.len() as u64, "older backup"),
+        Time(*damaged.last()?)
+    );
+    let cure = "check the place's disk, and look them up";
+    let finding = FindingKind::BackupDamaged.about(Subject::Place(place.clone()), cause);
+    Some(finding.cure_with(cure, "cairn admin backup list"))
 }
 
 /// Warns of a retention that keeps no point by itself, so that only the two newest stay.
@@ -101,6 +144,11 @@ fn check_point(backup: &FullBackup, now_ms: u64) -> Option<Finding> {
     let place = &backup.location;
     let age = backup.restorable_ms.map(|time| now_ms.saturating_sub(time));
     let (kind, cause, cure) = match (&backup.defect, age) {
+        (Some(defect), _) if backup.is_key_refused => (
+            FindingKind::BackupStale,
+            format!("the server of {place} refuses the backup's key: {defect}"),
+            "correct backup.access_key and backup.secret_key, or the key's permissions there, and make a new backup",
+        ),
         (Some(defect), _) if backup.is_unreachable => (
             FindingKind::BackupStale,
             format!("the backups are gone from {place}, or cannot be reached: {defect}"),
@@ -169,7 +217,7 @@ fn check_exposure(server: &ServerStatus, spare_disks: usize) -> Option<Finding> 
 
 #[cfg(test)]
 mod tests {
-    use cairn_admin_api::status::{DirectoryStatus, example};
+    use cairn_admin_api::status::{DirectoryStatus, ReadBack, example};
 
     use super::*;
 
@@ -202,6 +250,46 @@ mod tests {
         assert_eq!(kinds(0, None), []);
         assert_eq!(kinds(1, None), [FindingKind::BackupStale]);
         assert_eq!(kinds(1, Some("unreadable")), [FindingKind::BackupStale]);
+    }
+
+    #[test]
+    fn each_end_of_protection_has_a_finding() {
+        let intact = FullBackup {
+            restorable_ms: Some(1000),
+            ..FullBackup::default()
+        };
+        let refused = FullBackup {
+            defect: Some("403".to_owned()),
+            is_unreachable: true,
+            is_key_refused: true,
+            ..FullBackup::default()
+        };
+        let archived = FullBackup {
+            archived_file: Some("packs/1".to_owned()),
+            ..intact.clone()
+        };
+        let unmarked = FullBackup {
+            mark_error: Some("too many versions".to_owned()),
+            ..intact.clone()
+        };
+        let damaged = FullBackup {
+            read_back: Some(ReadBack {
+                damaged_points: vec![1, 2],
+                ..ReadBack::default()
+            }),
+            ..intact
+        };
+        for (backup, kind, text) in [
+            (refused, FindingKind::BackupStale, "backup.secret_key"),
+            (archived, FindingKind::BackupStale, "restore them first"),
+            (unmarked, FindingKind::BackupFailing, "too many versions"),
+            (damaged, FindingKind::BackupDamaged, "2 older backups"),
+        ] {
+            let findings = check_state(&backup, 2000);
+            assert_eq!(findings.len(), 1, "{text}");
+            assert_eq!(findings[0].kind.known(), Some(kind));
+            assert!(findings[0].message.contains(text), "{text}");
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! State of the metadata's backup, combined from the views of the metadata nodes.
 
 use cairn_admin_api::json;
-use cairn_admin_api::status::{BackupActivity, BackupGap, BackupSummary, Finding, FindingKind};
+use cairn_admin_api::status::{BackupActivity, BackupGap, BackupSummary, Finding, FindingKind, ReadBack};
 use cairn_admin_api::units::{Size, span};
 use cairn_cluster_client::meta::MetaBackup;
 use cairn_types::word::Extensible;
@@ -55,6 +55,9 @@ pub struct Backup {
     pub snapshot_bytes: u64,
     /// Time of the last successful trial restore of the newest snapshot.
     pub verified_ms: Option<u64>,
+    /// Checks of all points of the backup of everything.
+    #[serde(default)]
+    pub read_back: Option<ReadBack>,
     /// Work in progress.
     #[serde(default, with = "json")]
     pub activity: Option<Extensible<BackupActivity>>,
@@ -176,9 +179,9 @@ impl Backup {
         self.findings
     }
 
-    /// Whether the backup can restore the metadata, and nothing but its lock or its retention is wrong with it.
+    /// Whether the backup can restore the metadata, and nothing but its lock, its retention or its older points is wrong.
     pub fn is_sound(&self) -> bool {
-        let harmless = [FindingKind::BackupLock, FindingKind::BackupRetention];
+        let harmless = [FindingKind::BackupDamaged, FindingKind::BackupLock, FindingKind::BackupRetention];
         let mut findings = self.findings.iter();
         self.restorable_ms.is_some() && findings.all(|finding| finding.is_among(&harmless))
     }
