@@ -11,6 +11,7 @@ mod held;
 mod holder;
 mod model;
 mod name;
+mod new_readers;
 mod probe;
 mod released;
 mod shared;
@@ -44,6 +45,7 @@ pub use model::{
     Person, PersonKind, Revoked, Right, Scope,
 };
 pub use name::check_name;
+pub use new_readers::{FileLocation, NewReaders};
 
 /// Inputs of decisions that only the gateway's code can supply.
 pub trait RuleSource: Send + Sync {

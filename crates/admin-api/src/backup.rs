@@ -1,12 +1,14 @@
 //! Requests that any process sends to the backup of everything. `cairn_backup` serves them beside the root group's
 //! leader, because only metadata nodes can reach the backup's place.
 
+mod drill;
 mod points;
 
 use serde::{Deserialize, Serialize};
 
 use crate::partial_restore::{ListRequest, StepRequest};
 
+pub use drill::{DRILL_PATH, DrillFailure, DrillPlan, DrillReport, DrillRequest, DrillStep};
 pub use points::{POINTS_PATH, PointList, PointSummary, PointsRequest};
 
 /// Reason why a leader without a destination refuses a call.
@@ -27,6 +29,8 @@ pub enum BackupCall {
     },
     /// Returns a [`PointList`].
     Points(PointsRequest),
+    /// Returns a [`DrillStep`].
+    Drill(DrillRequest),
     /// Returns a [`crate::partial_restore::Listing`].
     Browse(ListRequest),
     /// Returns a [`crate::partial_restore::Step`].

@@ -72,6 +72,7 @@ pub struct ListedFile {
 /// Bucket, folder or file of a point, and the name under which it is restored.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub struct Restore {
     /// Number or time of the point; `None` for the newest one.
     pub point: Option<String>,
@@ -87,6 +88,10 @@ pub struct Restore {
     pub overwrites: bool,
     /// Whether missing earlier versions and delete markers come back too, with their ids and dates.
     pub has_all_versions: bool,
+    /// Whether the files may go where somebody can read them who could not at the time of the point. Earlier releases
+    /// reject the field, so it is sent only if it is set.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allows_new_readers: bool,
     /// Whether the changes are only reported.
     pub is_dry_run: bool,
 }
@@ -177,7 +182,7 @@ pub struct Totals {
     pub repaired: u64,
     /// Total size of all four.
     pub restored_bytes: u64,
-    /// Objects and versions that are present and identical.
+    /// Objects and versions that are present and identical, and whose bytes could be read.
     pub unchanged: u64,
     /// Objects with `Action::Keep`.
     pub kept: u64,
@@ -229,7 +234,7 @@ pub enum Action {
         /// Whether it is a delete marker.
         is_marker: bool,
     },
-    /// The object or version is present, but too few of its shards are. Its bytes are written again in place.
+    /// The object or version is present, but its bytes cannot be read. Its bytes are written again in place.
     Repair,
     /// A different object stays, because it would be lost, and `Restore::overwrites` is not set.
     Keep,

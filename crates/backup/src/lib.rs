@@ -16,6 +16,8 @@
 //! - `service` adds the backup's state to a metadata node's status, and passes requests to `calls`.
 //! - `calls` serves the admin API's requests about the backup, on the leader of the root group.
 //! - `partial` lists the contents of a point, and restores a part of it into the running store.
+//! - `drill` restores a point into a temporary directory, and reads its objects.
+//! - `jobs` runs the long work of those two in the background.
 //! - `retention` deletes old points, and the files that only they need.
 //! - `verification` reads all points back in daily shares, and the newest one on request.
 //! - `histories` keeps a store and its copies from overwriting each other in a shared backup or
@@ -26,8 +28,10 @@
 
 mod archive;
 mod calls;
+mod drill;
 mod error;
 pub mod histories;
+mod jobs;
 pub mod metadata;
 mod partial;
 pub mod places;

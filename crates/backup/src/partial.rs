@@ -1,21 +1,22 @@
 //! Lists what a point contains, and restores one bucket, folder or file of it into the running store.
 //!
-//! The client drives a restore in steps: see `cairn_admin_api::partial_restore`. The first step makes the `plan`, the second
-//! one may create a bucket (`new_bucket`), and each further one is a `pass` over some keys. For each key, `key` compares
-//! the point (`saved`) with the running store (`destination`), and `copy` writes what is missing, different or lost.
+//! The client drives a restore in steps: see `cairn_admin_api::partial_restore`. The first step makes the `plan`, and
+//! checks who gets the files (`readers`). The second one may create a bucket (`new_bucket`), and each further one is a
+//! `pass` over some keys. For each key, `key` compares the
+//! point (`saved`) with the running store (`destination`), and `copy` writes what is missing, different or lost.
 //! Nothing is recorded, because a repeated comparison finds the finished keys identical.
 //!
-//! A copy can take longer than a call may, so steps run in the background (`jobs`).
+//! A copy can take longer than a call may, so steps run in the background (`crate::jobs`).
 
 mod copy;
 mod destination;
 mod failure;
-mod jobs;
 mod key;
 mod listing;
 mod new_bucket;
 mod pass;
 mod plan;
+mod readers;
 mod saved;
 mod sealing;
 mod store;
@@ -24,26 +25,28 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
-use cairn_admin_api::partial_restore::{ListRequest, Listing, Step, StepRequest};
-use cairn_census::Surveyor;
-use cairn_cluster_client::Blobs;
+use cairn_admin_api::partial_restore::{ListRequest, Listing, Position, Restore, Step, StepRequest};
 use cairn_runtime::{Mutex, Tasks};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-use self::jobs::Jobs;
-use self::saved::{PointIndex, SavedPoint};
+use self::saved::SavedPoint;
+pub(crate) use self::saved::{PointIndex, whole_body};
 use self::store::RunningStore;
+use crate::jobs::{JobState, Jobs};
 use crate::schedule::{ScheduleParts, Site};
 
 /// Time for which an opened point keeps its cache for further calls.
 const OPEN_POINT_GRACE: Duration = Duration::from_mins(1);
 
+/// Maximum number of restores that run at the same time.
+const RESTORES_MAX: usize = 8;
+
 /// State that the calls of all partial restores share.
 pub(crate) struct PartialRestores {
     store: RunningStore,
     tasks: Tasks,
-    jobs: Jobs,
+    jobs: Jobs<(Restore, Position), Step>,
     last_point: Mutex<Weak<SavedPoint>>,
 }
 
@@ -54,11 +57,11 @@ impl PartialRestores {
         let store = RunningStore {
             engine: origin.engine.clone(),
             identities: parts.identities.clone(),
-            topology: origin.topology.clone(),
-            surveyor: Surveyor::new(Blobs::new(origin.meta.clone()), parts.shards.clone()),
+            grants: parts.grants.clone(),
+            tiers: Arc::new(parts.tiers.clone()),
         };
         Self {
-            jobs: Jobs::new(tasks.clone(), Arc::clone(store.clock())),
+            jobs: Jobs::new("restore", RESTORES_MAX, tasks.clone(), Arc::clone(store.clock())),
             store,
             tasks: tasks.clone(),
             last_point: Mutex::default(),
@@ -95,7 +98,17 @@ impl PartialRestores {
                 let store = self.store.clone();
                 pass::step(store, point, restore.clone(), position.clone(), pending).boxed()
             };
-            self.jobs.follow(&restore, &position, work).await
+            let request = (restore.clone(), position.clone());
+            let state = self.jobs.follow(position.cursor.run, &request, work).await?;
+            Ok(match state {
+                JobState::Done(step) => step,
+                JobState::Running { done_bytes } => Step {
+                    position,
+                    changes: Vec::new(),
+                    pending_bytes: done_bytes,
+                    is_done: false,
+                },
+            })
         })
     }
 

@@ -15,7 +15,7 @@ mod lookout;
 mod parts;
 mod progress;
 mod run;
-mod scratch;
+pub(crate) mod scratch;
 mod site;
 #[cfg(test)]
 mod tests;
@@ -29,6 +29,7 @@ use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::{Backoff, Mutex, Tasks, millis, polling};
 use cairn_types::namespace::BLOB_LEASE_VERSION;
 
+use crate::drill::Drills;
 use crate::histories::SharedPlaces;
 use crate::partial::PartialRestores;
 use crate::verification::{Share, Verification};
@@ -59,6 +60,7 @@ pub(crate) struct Schedule {
     pub(crate) site: Arc<Site>,
     pub(crate) lookout: Lookout,
     pub(crate) partial: PartialRestores,
+    pub(crate) drills: Drills,
     pub(crate) tasks: Tasks,
     /// Reason why this node could not continue the backup as the leader.
     pub(crate) fault: Mutex<Option<String>>,
@@ -78,6 +80,7 @@ impl Schedule {
         let tasks = parts.tasks.clone();
         let may_delete = Arc::clone(&parts.may_delete);
         let partial = PartialRestores::new(&parts);
+        let drills = Drills::new(&parts);
         let site = Arc::new(Site::new(places.backup()?, settings, parts));
         let writer = Arc::downgrade(&site);
         places.fence_backup(Box::new(move || {
@@ -94,6 +97,7 @@ impl Schedule {
             agenda: Agenda::new(Arc::clone(&site)),
             site,
             partial,
+            drills,
             tasks,
             fault: Mutex::default(),
             places: places.clone(),
@@ -114,6 +118,7 @@ impl Schedule {
 
     /// Leads and follows in turn, forever.
     async fn take_turns(&self) {
+        scratch::remove_drills(&self.site).await;
         loop {
             self.site.stand_down();
             scratch::remove_all(&self.site.local).await;

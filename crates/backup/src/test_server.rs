@@ -6,7 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_access_admin::grants::{Grants, RuleSource, Rules};
+use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::FullBackup;
+use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_cluster_client::{Buckets, MetaClient, ShardClient, TopologyCache};
 use cairn_crypto::KeyRing;
 use cairn_engine::{
@@ -15,7 +18,8 @@ use cairn_engine::{
 use cairn_identity::{IdentityConfig, IdentityService, Limits};
 use cairn_keys::{Keys, KeysConfig};
 use cairn_meta::{Meta, MetaConfig};
-use cairn_policy::{CanonicalId, Credential, Identity, SecretKey};
+use cairn_policy::context::Context;
+use cairn_policy::{Action, CanonicalId, Credential, Identity, SecretKey};
 use cairn_rpc::in_process::{Services, in_process};
 use cairn_runtime::{CpuPool, Metrics, SystemClock, Tasks};
 use cairn_storage::Storage;
@@ -25,6 +29,7 @@ use cairn_testkit::topology::CLUSTER;
 use cairn_types::cluster::Profile;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::WriteCondition;
+use futures::future::BoxFuture;
 
 use crate::histories::{BackupContents, PlaceSettings, SharedPlaces};
 use crate::places::Location;
@@ -50,6 +55,8 @@ pub(crate) struct TestServer {
 }
 
 struct Body(Option<Bytes>);
+
+struct NoGateway;
 
 impl TestServer {
     /// Starts a server with new disks. The metadata in the subdirectory `meta` is created unless it exists.
@@ -161,7 +168,8 @@ impl TestServer {
             keys: keys.clone(),
             key_guard: cairn_master_key::KeyGuard::default(),
             identities: self.identities(),
-            shards: self.shards.clone(),
+            grants: Grants::new(self.identities(), Arc::new(NoGateway)),
+            tiers: [].into(),
             may_delete: Arc::new(|| Box::pin(async { true })),
             metrics: Metrics::new(),
             tasks: self.tasks.clone(),
@@ -242,5 +250,19 @@ impl Source for Body {
 
     fn declared(&self) -> DeclaredChecksums {
         DeclaredChecksums::default()
+    }
+}
+
+impl RuleSource for NoGateway {
+    fn rules<'a>(
+        &'a self,
+        _: &'a BucketWithSettings,
+        _: Option<&'a ObjectKey>,
+    ) -> BoxFuture<'a, Result<Box<dyn Rules>, ChangeError>> {
+        unreachable!("only a restore of files decides requests")
+    }
+
+    fn usual_conditions(&self, _: Action, _: bool) -> Result<Context, ChangeError> {
+        unreachable!("only a restore of files decides requests")
     }
 }

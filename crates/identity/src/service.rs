@@ -15,10 +15,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use cairn_cluster_client::{IdentityFollower, MetaClient};
+use cairn_cluster_client::{Identities, IdentityFollower, IdentitySnapshot, MetaClient};
 use cairn_keys::{ClusterKeys, Keys};
 use cairn_policy::{Convention, Credential, Identity, SecretKey};
 use cairn_runtime::Tasks;
+use cairn_types::account::AccountEntry;
+use cairn_types::id::Epoch;
+use cairn_types::namespace::identity::RecordChange;
 use cairn_types::time::Timestamp;
 
 use crate::cache::{PolicyCache, SizedCache};
@@ -188,6 +191,17 @@ impl IdentityService {
         role: &Role,
     ) -> Result<Identity, IdentityError> {
         self.resolver(directory).identity(Holder::Role(role), None)
+    }
+
+    /// Builds a directory of other accounts and records than the store's present ones, such as those in a backup.
+    /// `accounts` are sorted by id.
+    pub fn directory_of(&self, accounts: Vec<AccountEntry>, records: Vec<RecordChange>) -> Directory {
+        let present = self.last_known();
+        let mut directory = Directory::new(present.root.clone(), present.convention);
+        let ids: Vec<_> = accounts.iter().map(|entry| entry.account.id.clone()).collect();
+        directory.apply_records(records);
+        directory.set_accounts(Arc::new(Identities::new(Epoch::new(0), accounts)), &ids);
+        directory
     }
 
     fn resolver<'a>(&'a self, directory: &'a Directory) -> Resolver<'a> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cairn_cluster_client::{MetaClient, SealedKeys};
 use cairn_crypto::{DataKey, WrappingKey};
 use cairn_runtime::Metrics;
-use cairn_types::encryption::{Encryption, EncryptionMode};
+use cairn_types::encryption::{ClusterKey, Encryption, EncryptionMode};
 use cairn_types::key_names::{DEFAULT_KEY, key_name};
 use futures::future::BoxFuture;
 
@@ -186,6 +186,30 @@ impl Keys {
             let provider = self.provider(envelope.origin)?;
             let wrapping = provider.recover(request, envelope.reference).await?;
             envelope.open(&wrapping, context).ok_or(KeyError::Damaged)
+        })
+    }
+
+    /// Like [`Self::open`] without a customer's key, but takes the cluster keys from `saved`, as a store would that is
+    /// restored from a backup with them. A key that was disabled counts as enabled.
+    ///
+    /// # Errors
+    /// See [`KeyError`].
+    pub fn open_saved<'a>(
+        &'a self,
+        encryption: &'a Encryption,
+        saved: &'a [ClusterKey],
+    ) -> BoxFuture<'a, Result<DataKey, KeyError>> {
+        Box::pin(async move {
+            let envelope = Envelope::parse(&encryption.sealed_key).ok_or(KeyError::Damaged)?;
+            if envelope.origin != KeyOrigin::Cluster {
+                return self.open(encryption, None).await;
+            }
+            let key = saved.iter().find(|key| key.name == envelope.name);
+            let key = key.ok_or_else(|| KeyError::NotFound(envelope.name.to_owned()))?;
+            let version = self.cluster.version(envelope.reference);
+            let wrapping = self.cluster.material_of(key, version.ok_or(KeyError::Damaged)?)?;
+            let opened = envelope.open(&wrapping, context(&encryption.mode));
+            opened.ok_or(KeyError::Damaged)
         })
     }
 

@@ -6,6 +6,7 @@
 //! a restored topology.
 
 mod new_machines;
+mod reader;
 mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,6 +39,7 @@ use crate::salvage::Salvage;
 use crate::service::messages::Stored;
 use crate::state::Tables;
 use crate::watermark::{self, Position};
+pub use reader::DraftReader;
 pub use rows::{SavedGroup, SavedRows};
 
 /// Name of the work record with the time of the last restore, in milliseconds as decimal digits.

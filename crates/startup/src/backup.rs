@@ -79,7 +79,8 @@ impl BackupParts {
             keys: keys.ring.clone(),
             key_guard: self.services.key_guard.clone(),
             identities: self.services.identities.clone(),
-            shards: clients.shards.clone(),
+            grants: self.services.grants(config),
+            tiers: places.tiers.clone(),
             may_delete: Arc::new(move || {
                 let keeper = Arc::clone(&keeper);
                 Box::pin(async move { keeper.may_delete_backups().await })

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use cairn_access_admin::AccessAdmin;
 use cairn_access_admin::buckets::{BucketAdmin, BucketOptions};
+use cairn_access_admin::grants::Grants;
 use cairn_access_admin::users::Users;
 use cairn_admin::Admin;
 use cairn_admin::keys::MasterKeySaver;
@@ -116,6 +117,12 @@ impl Services {
         }
     }
 
+    /// Creates the list of grants, which decides with the rules of a gateway.
+    pub(crate) fn grants(&self, config: &Config) -> Grants {
+        let meta = self.clients.meta.clone();
+        grants(meta, self.identities.clone(), config.s3.clone())
+    }
+
     /// Creates the admin API, without the commands that need a gateway.
     pub fn admin(&self, config: &Config, monitor: Monitor, settings: Arc<Keeper>) -> Admin {
         let Self {
@@ -155,7 +162,7 @@ impl Services {
             monitor,
             access: AccessAdmin {
                 users,
-                grants: grants(clients.meta.clone(), identities.clone(), config.s3.clone()),
+                grants: self.grants(config),
                 buckets: BucketAdmin::new(Buckets::new(clients.meta.clone()), bucket_options),
             },
             keys: self.keys.clone(),

@@ -41,6 +41,15 @@ enum Circumstances {
     Best,
 }
 
+/// Extent to which a sender may read a key, the least first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Reading {
+    Denied,
+    /// Only under conditions, such as from certain addresses.
+    Conditional,
+    Allowed,
+}
+
 /// Sender, and the location in a bucket that is examined.
 #[derive(Clone, Copy)]
 pub(super) struct Probe<'a> {
@@ -144,6 +153,22 @@ impl Probe<'_> {
         openings
     }
 
+    /// Returns the extent to which the sender may read any version of a key.
+    pub(super) fn reading(&self, key: &ObjectKey) -> Reading {
+        let is_allowed = |circumstances| {
+            ACTIONS.into_iter().any(|(right, action)| {
+                right == Right::Read && self.evaluate(action, key, circumstances, decide).is_allowed()
+            })
+        };
+        if is_allowed(Circumstances::Usual) {
+            Reading::Allowed
+        } else if is_allowed(Circumstances::Best) {
+            Reading::Conditional
+        } else {
+            Reading::Denied
+        }
+    }
+
     /// Reduces the rights of a grant to those that the sender has, and names the obstacles in its folder, which
     /// are sought at `keys`.
     pub(super) fn verify(&self, grant: &mut Grant, keys: &BTreeSet<ObjectKey>) {
@@ -215,7 +240,7 @@ impl Probe<'_> {
     }
 
     /// Returns the key that stands for all of a folder that lies in the examined location.
-    fn key_in(&self, folder: &str) -> Option<ObjectKey> {
+    pub(super) fn key_in(&self, folder: &str) -> Option<ObjectKey> {
         if !is_folder(self.path) {
             return ObjectKey::parse(self.path).ok();
         }

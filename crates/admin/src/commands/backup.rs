@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
-use cairn_admin_api::backup::{BackupCall, PointList, PointsRequest};
+use cairn_admin_api::backup::{BackupCall, DrillRequest, DrillStep, PointList, PointsRequest};
 use cairn_admin_api::status::{BackupGapKind, FindingKind, FullBackup};
 use cairn_status::inspect::backup::history::{NO_BACKUP_WHILE_QUIET, follows_from_quiet};
 use cairn_status::inspect::backup::metadata::{Backup, NO_BACKUP, writer};
@@ -238,6 +238,12 @@ async fn request_snapshot(
         .request_backup(node.id, body.is_verify_only)
         .await;
     requested.map_err(|error| ChangeError::Unavailable(error.to_string()))
+}
+
+/// Plans, starts or follows a drill.
+pub(crate) async fn drill(admin: &Admin, request: DrillRequest) -> Result<DrillStep, ChangeError> {
+    let call = BackupCall::Drill(request);
+    repeat_during_election(admin, || admin.manager.call_backup(&call)).await
 }
 
 /// Returns a page of points, and compares their files with the place.

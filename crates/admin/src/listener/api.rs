@@ -246,6 +246,7 @@ endpoints! {
     POST, UPKEEP_BODY_LIMIT {
         RequestBackup = backup::REQUEST_PATH => backup::request(admin, read(body)?),
         BackupPoints = POINTS_PATH => backup::points(admin, read(body)?),
+        DrillBackup = cairn_admin_api::backup::DRILL_PATH => backup::drill(admin, read(body)?),
         BrowseBackup = cairn_admin_api::partial_restore::LIST_PATH => partial_restore::list(admin, read(body)?),
         RestoreFromBackup = cairn_admin_api::partial_restore::STEP_PATH => partial_restore::step(admin, read(body)?),
         SwitchCollector = orphan_collector::SWITCH_PATH => orphan_collector::switch(admin, read(body)?),

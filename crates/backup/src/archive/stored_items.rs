@@ -3,7 +3,7 @@
 //! The index is a temporary database, because a store may have more items than fit into memory. Each backup builds it
 //! from the lists of the volumes, so it also has the finished volumes of a backup that another node has begun.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -62,15 +62,23 @@ impl StoredItems {
                 ids.retain(|id| !contents.sparse_volumes.contains(id));
             }
         }
+        let is_whole = |volume: &Volume| inventory.first_damage(&volume.id, volume.size()).is_none();
+        Self::build(archive, ids, scratch, is_whole).await
+    }
+
+    /// Like `load`, for exactly these volumes, except those whose lists are damaged.
+    pub(crate) async fn of_volumes(archive: &Archive, ids: &BTreeSet<String>, scratch: &Path) -> Result<Self, Error> {
+        Self::build(archive, Vec::from_iter(ids.clone()), scratch, |_| true).await
+    }
+
+    async fn build(archive: &Archive, ids: Vec<String>, scratch: &Path, is_usable: impl Fn(&Volume) -> bool) -> Result<Self, Error> {
         let path = scratch.join(format!("items-{:016x}", random::u64()));
         let stored = Self(Arc::new(blocking(move || Index::create(path)).await??));
         let load = |id: String| async move { Volume::load(archive, &id).await };
         let mut lists = stream::iter(ids).map(load).buffered(CONCURRENT_LISTS);
         while let Some(list) = lists.next().await {
             match list {
-                Ok(volume) if inventory.first_damage(&volume.id, volume.size()).is_none() => {
-                    stored.add(vec![volume]).await?;
-                }
+                Ok(volume) if is_usable(&volume) => stored.add(vec![volume]).await?,
                 Ok(_) | Err(Error::Damaged(_)) => {}
                 Err(error) => return Err(error),
             }

@@ -1,6 +1,7 @@
 //! Copies one version from a point into the running store.
 
 mod parts;
+mod reading;
 mod repair;
 
 use std::sync::Arc;

@@ -40,8 +40,9 @@ pub(super) struct Destination {
     pub(super) store: RunningStore,
     settings: BucketSettings,
     /// Whether objects get their owners and ACLs back. That takes their own names in a bucket of the same owner,
-    /// which has not lost its policy.
+    /// which has not lost its policy, and in which ACLs were and are in effect.
     has_old_access: bool,
+    /// Block of the present bucket, which also rejects the public ACLs that the saved bucket ignored.
     public_access: PublicAccessBlock,
 }
 
@@ -83,18 +84,12 @@ impl Destination {
                 return Err(ChangeError::Refused(reason));
             }
         };
-        let ownership = parse(
-            &settings,
-            DocumentKind::OwnershipControls,
-            parse_ownership_controls,
-        )?;
-        let public_access = parse(
-            &settings,
-            DocumentKind::PublicAccessBlock,
-            parse_public_access_block,
-        )?;
+        let former = saved.settings().await?;
+        let mut public_access = public_access_of(&settings)?;
+        public_access.block_public_acls |= public_access_of(&former)?.ignore_public_acls;
+        let keeps_acls = has_acls(&former)? && has_acls(&settings)?;
         let encryption = parse(&settings, DocumentKind::Encryption, parse_encryption)?;
-        let has_lost_policy = lacks_policy(&saved.settings().await?, &settings);
+        let has_lost_policy = lacks_policy(&former, &settings);
         Ok(Self {
             bucket,
             engine,
@@ -105,8 +100,8 @@ impl Destination {
                 && plan.to_path == plan.from_path
                 && owner == saved.entry.owner
                 && !has_lost_policy
-                && ownership.is_none_or(Ownership::has_acls),
-            public_access: public_access.unwrap_or_default(),
+                && keeps_acls,
+            public_access,
         })
     }
 
@@ -205,6 +200,17 @@ impl Destination {
         }
         Ok(present)
     }
+}
+
+fn has_acls(settings: &BucketSettings) -> Result<bool, ChangeError> {
+    let kind = DocumentKind::OwnershipControls;
+    let ownership = parse(settings, kind, parse_ownership_controls)?;
+    Ok(ownership.is_none_or(Ownership::has_acls))
+}
+
+fn public_access_of(settings: &BucketSettings) -> Result<PublicAccessBlock, ChangeError> {
+    let kind = DocumentKind::PublicAccessBlock;
+    Ok(parse(settings, kind, parse_public_access_block)?.unwrap_or_default())
 }
 
 fn parse<T>(

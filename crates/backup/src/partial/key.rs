@@ -18,6 +18,8 @@ use super::saved::Entry;
 
 const OVERTAKEN: &str = "somebody else has changed the object during the restore";
 
+const LOST: &str = "its data is lost, and cannot be repaired in place: --overwrite replaces the object";
+
 /// Parameters that all keys of a step share.
 pub(super) struct KeyRestorer<'a> {
     pub(super) copier: Copier<'a>,
@@ -152,7 +154,7 @@ impl KeyRestorer<'_> {
             Condition::Readable => None,
             Condition::Repaired => Some(Action::Repair),
             Condition::Lost => Some(skip(
-                "the data of this version is lost, and the backup has it in another form"
+                "the data of this version is lost, and cannot be repaired in place: restore it under another name"
                     .to_owned(),
             )),
         })
@@ -167,6 +169,7 @@ impl KeyRestorer<'_> {
     ) -> Result<Option<Action>, Failure> {
         let destination = self.copier.destination;
         let saved = self.copier.saved.version(entry).await?;
+        let mut refusal = Action::Keep;
         if let Some(current) = present
             .current
             .as_ref()
@@ -178,11 +181,11 @@ impl KeyRestorer<'_> {
             match Box::pin(repairing).await? {
                 Condition::Readable => return Ok(None),
                 Condition::Repaired => return Ok(Some(Action::Repair)),
-                Condition::Lost => {}
+                Condition::Lost => refusal = skip(LOST.to_owned()),
             }
         }
         if !self.restore.overwrites && destination.would_lose(key, present).await? {
-            return Ok(Some(Action::Keep));
+            return Ok(Some(refusal));
         }
         let placement = Placement {
             key,

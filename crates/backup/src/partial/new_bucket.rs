@@ -3,16 +3,21 @@
 //! A setting is left out if it could delete or lock the restored objects, send them elsewhere, or open them to
 //! somebody who should not have them by now. A bucket under another name is a copy, and gets no access for others.
 
+use std::sync::Arc;
+
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::partial_restore::Plan;
 use cairn_cluster_client::MutateError;
+use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_identity::{Directory, Record, Role, User};
 use cairn_policy::policy::{Attachment, Policy};
 use cairn_types::account::{Account, CanonicalId};
 use cairn_types::acl::{Acl, Grantee};
+use cairn_types::id::BucketId;
 use cairn_types::lock::BucketLock;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::Refusal;
+use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::{
     BucketPolicy, BucketSettings, DocumentKind, InitialSettings, Quota, SettingChange,
 };
@@ -110,6 +115,19 @@ impl NewBucket {
             ));
         }
         notes
+    }
+
+    /// Describes the bucket as it will be, for decisions about access. Its id is one that no grant is tied to.
+    pub(super) fn preview(self, saved: &BucketEntry) -> BucketWithSettings {
+        BucketWithSettings {
+            bucket: Arc::new(BucketEntry {
+                bucket: BucketId::new(u64::MAX),
+                name: self.name,
+                owner: self.owner,
+                ..saved.clone()
+            }),
+            settings: self.settings,
+        }
     }
 
     /// Creates the bucket, or completes the settings of an empty one that an earlier attempt has created.

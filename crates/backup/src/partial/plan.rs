@@ -12,6 +12,7 @@ use cairn_types::settings::{BucketSettings, DocumentKind};
 use cairn_types::version::Versioning;
 
 use super::new_bucket::NewBucket;
+use super::readers;
 use super::saved::{PointIndex, SavedBucket, SavedPoint};
 use super::store::{RunningStore, bucket_name};
 use crate::schedule::Site;
@@ -63,22 +64,19 @@ pub(super) async fn first_step(
         }),
         notes: Vec::new(),
     };
-    let settings = if let Some(present) = present {
+    let destination = if let Some(present) = present {
         check_writable(&plan, &present.settings)?;
-        let owner = &present.bucket.owner;
-        let root = &store.identities.config().root.identity.id;
-        if *owner != selection.bucket.entry.owner && owner != root.as_str() {
-            plan.notes.push(other_owner_note(restore, owner)?);
-        }
-        present.settings
+        present
     } else {
         name.check_unreserved().map_err(ChangeError::refused)?;
         let new = NewBucket::plan(store, &selection.bucket, &plan).await?;
         plan.notes = new.notes();
-        new.settings
+        new.preview(&selection.bucket.entry)
     };
+    let of_readers = readers::check(store, &selection.bucket, &destination, restore, &plan).await?;
+    plan.notes.extend(of_readers);
     plan.notes
-        .extend(notes(&plan, &selection.settings, &settings));
+        .extend(notes(&plan, &selection.settings, &destination.settings));
     let earlier = counters.versions.saturating_sub(counters.objects);
     if is_whole && earlier > 0 && !plan.has_all_versions {
         plan.notes.push(format!(
@@ -122,24 +120,14 @@ pub(super) fn check_writable(plan: &Plan, settings: &BucketSettings) -> Result<(
     Ok(())
 }
 
-/// Whether only the saved bucket has a policy. That may have denied what the owners and ACLs of its objects allow.
+/// Whether the saved bucket's policy is gone, or had a denial and has changed. It may have denied what the owners and
+/// ACLs of its objects allow.
 pub(super) fn lacks_policy(saved: &BucketSettings, present: &BucketSettings) -> bool {
-    saved.policy.is_some() && present.policy.is_none()
-}
-
-/// Returns the note on a bucket whose owner differs from that in the point. Anybody may have taken the name of a deleted
-/// bucket, so the operator must have named such a bucket as the destination.
-fn other_owner_note(restore: &Restore, owner: &str) -> Result<String, ChangeError> {
-    if restore.to.is_none() {
-        let name = &restore.bucket;
-        return Err(ChangeError::Refused(format!(
-            "bucket {name} now belongs to {owner}, who did not own it in the backup and would get its objects: restore \
-             to another bucket, or name {name} as the destination"
-        )));
-    }
-    Ok(format!(
-        "The objects go to {owner}, who did not own them in the backup."
-    ))
+    let (Some(saved), Some(present)) = (&saved.policy, &present.policy) else {
+        return saved.policy.is_some();
+    };
+    let text = saved.text.text();
+    text != present.text.text() && String::from_utf8_lossy(text).contains("Deny")
 }
 
 async fn select<'a>(

@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::partial_restore::Cursor;
 use cairn_admin_api::units::Time;
-use cairn_types::account::CanonicalId;
-use cairn_types::id::{GroupId, VersionId};
+use cairn_identity::{Directory, IdentityService};
+use cairn_types::account::{AccountEntry, CanonicalId};
+use cairn_types::id::{Epoch, GroupId, VersionId};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::{
     Counters, ListObjects, ListVersions, ListedObject, ListedVersion, PartContent, UploadKey,
 };
+use cairn_types::namespace::identity::{IdentityVersion, RecordChange};
 use cairn_types::namespace::root::{BucketEntry, BucketState};
 use cairn_types::namespace::{DataQuery, DataView, Query, RootQuery, RootView, View};
 use cairn_types::object::{Content, ObjectVersion};
@@ -20,14 +22,18 @@ use cairn_types::version::NamedVersion;
 
 use super::failure::{Failure, unreadable};
 use crate::archive::Archive;
+use crate::archive::point::Point;
 use crate::points::PointReader;
 use crate::schedule::Site;
 
 /// Maximum number of rows that one query returns.
 pub(super) const PAGE_LEN_MAX: u32 = 1000;
 
+/// Maximum number of accounts that one query returns.
+const ACCOUNTS_PAGE_LEN_MAX: u32 = 500;
+
 /// Points of all histories of this store.
-pub(super) struct PointIndex {
+pub(crate) struct PointIndex {
     archives: BTreeMap<u64, Archive>,
     /// Newest point of the present history.
     newest_own: Option<u64>,
@@ -61,7 +67,7 @@ pub(super) struct Entry {
 }
 
 impl PointIndex {
-    pub(super) async fn read(site: &Site) -> Result<Self, ChangeError> {
+    pub(crate) async fn read(site: &Site) -> Result<Self, ChangeError> {
         let unavailable = |error: anyhow::Error| ChangeError::Unavailable(format!("{error:#}"));
         let present = site.archive().map_err(unavailable)?;
         let mut index = Self {
@@ -85,9 +91,9 @@ impl PointIndex {
         earlier.map(|(number, _)| *number).collect()
     }
 
-    /// Opens the point with this number or time, or else the newest one. The present history has precedence, because a
+    /// Reads the point with this number or time, or else the newest one. The present history has precedence, because a
     /// copy of the store may go on writing to the same place.
-    pub(super) async fn open(&self, name: Option<&str>) -> Result<SavedPoint, ChangeError> {
+    pub(crate) async fn find(&self, name: Option<&str>) -> Result<(Archive, Point), ChangeError> {
         let is_named = |number: u64| match name.map(str::trim) {
             Some(name) => name.parse() == Ok(number) || name == Time(number).to_string(),
             None => self.newest_own.is_none_or(|newest| newest == number),
@@ -102,7 +108,13 @@ impl PointIndex {
             })
         })?;
         let point = archive.point(number).await.map_err(unreadable)?;
-        let reader = PointReader::open(archive, &point).ok_or_else(|| {
+        Ok((archive.clone(), point))
+    }
+
+    /// Opens the point that `find` returns.
+    pub(super) async fn open(&self, name: Option<&str>) -> Result<SavedPoint, ChangeError> {
+        let (archive, point) = self.find(name).await?;
+        let reader = PointReader::open(&archive, &point).ok_or_else(|| {
             ChangeError::Refused(format!(
                 "an earlier release has made the backup of {}, so it can be restored only as a whole: restore it \
                  into new directories with `cairn restore`, and copy the files from there",
@@ -110,7 +122,7 @@ impl PointIndex {
             ))
         })?;
         Ok(SavedPoint {
-            number,
+            number: point.number,
             time_ms: point.time_ms,
             open_imports: point.dependencies.unwrap_or_default().open_imports,
             reader,
@@ -125,15 +137,13 @@ impl SavedPoint {
         after: &str,
         limit: u32,
     ) -> Result<(Vec<SavedBucket<'_>>, bool), ChangeError> {
-        let query = Query::Root(RootQuery::Buckets {
+        let query = RootQuery::Buckets {
             after: after.to_owned(),
             prefix: String::new(),
             owner: None,
             limit,
-        });
-        let view = self.reader.query(GroupId::ROOT, query).await;
-        let Ok(View::Root(RootView::Buckets { entries, truncated })) = view.map_err(unreadable)?
-        else {
+        };
+        let RootView::Buckets { entries, truncated } = self.query_root(query).await? else {
             return Err(inconsistent());
         };
         let saved = |entry| SavedBucket { point: self, entry };
@@ -155,6 +165,56 @@ impl SavedPoint {
             }
             _ => None,
         })
+    }
+
+    /// Returns the users and roles at the time of the point.
+    pub(super) async fn directory(&self, identities: &IdentityService) -> Result<Directory, ChangeError> {
+        let accounts = self.accounts().await?;
+        Ok(identities.directory_of(accounts, self.identity_records().await?))
+    }
+
+    async fn accounts(&self) -> Result<Vec<AccountEntry>, ChangeError> {
+        let mut all: Vec<AccountEntry> = Vec::new();
+        loop {
+            let query = RootQuery::Identities {
+                known: Epoch::new(0),
+                after: all.last().map(|last| last.account.id.clone()),
+                limit: ACCOUNTS_PAGE_LEN_MAX,
+            };
+            let RootView::Identities(Some(page)) = self.query_root(query).await? else {
+                return Err(inconsistent());
+            };
+            let is_last = !page.truncated || page.entries.is_empty();
+            all.extend(page.entries);
+            if is_last {
+                return Ok(all);
+            }
+        }
+    }
+
+    async fn identity_records(&self) -> Result<Vec<RecordChange>, ChangeError> {
+        let mut all: Vec<RecordChange> = Vec::new();
+        let mut after = IdentityVersion::default();
+        loop {
+            let query = RootQuery::IdentityChanges { after };
+            let RootView::IdentityChanges(page) = self.query_root(query).await? else {
+                return Err(inconsistent());
+            };
+            let last = page.changes.last().map(|change| change.revision);
+            all.extend(page.changes);
+            match last.filter(|_| page.truncated) {
+                Some(revision) => after.records = revision,
+                None => return Ok(all),
+            }
+        }
+    }
+
+    async fn query_root(&self, query: RootQuery) -> Result<RootView, ChangeError> {
+        let view = self.reader.query(GroupId::ROOT, Query::Root(query)).await;
+        match view.map_err(unreadable)? {
+            Ok(View::Root(view)) => Ok(view),
+            _ => Err(inconsistent()),
+        }
     }
 
     /// Returns the error for a bucket, folder or file that the point does not have.
@@ -335,7 +395,7 @@ impl From<ListedVersion> for Entry {
 }
 
 /// Describes a version without parts as a body with the number 0.
-pub(super) fn whole_body(version: &ObjectVersion) -> PartContent {
+pub(crate) fn whole_body(version: &ObjectVersion) -> PartContent {
     PartContent {
         number: 0,
         len: version.len,

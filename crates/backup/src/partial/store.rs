@@ -1,12 +1,16 @@
 //! Clients of the running store, which all steps of a restore use.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cairn_access_admin::grants::Grants;
 use cairn_admin_api::ChangeError;
-use cairn_census::Surveyor;
 use cairn_cluster_client::settings::BucketWithSettings;
-use cairn_cluster_client::{QueryError, TopologyCache};
+use cairn_cluster_client::QueryError;
 use cairn_engine::Engine;
 use cairn_identity::IdentityService;
 use cairn_runtime::SharedClock;
+use cairn_s3_client::Bucket;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::Refusal;
 
@@ -15,8 +19,8 @@ use cairn_types::namespace::Refusal;
 pub(super) struct RunningStore {
     pub(super) engine: Engine,
     pub(super) identities: IdentityService,
-    pub(super) topology: TopologyCache,
-    pub(super) surveyor: Surveyor,
+    pub(super) grants: Grants,
+    pub(super) tiers: Arc<BTreeMap<String, Bucket>>,
 }
 
 impl RunningStore {

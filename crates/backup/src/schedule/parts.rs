@@ -1,13 +1,15 @@
 //! Settings and clients with which a process starts the schedule.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_cluster_client::ShardClient;
+use cairn_access_admin::grants::Grants;
 use cairn_crypto::KeyRing;
 use cairn_identity::IdentityService;
 use cairn_master_key::KeyGuard;
 use cairn_runtime::{Metrics, Tasks};
+use cairn_s3_client::Bucket;
 use futures::future::BoxFuture;
 
 use super::LocalMetadata;
@@ -42,8 +44,10 @@ pub struct ScheduleParts {
     pub key_guard: KeyGuard,
     /// Users and encryption keys of the store, for restores into it.
     pub identities: IdentityService,
-    /// Client of the disks, with which such restores find lost blobs.
-    pub shards: ShardClient,
+    /// Rules of access, with which such restores find out who gets the files.
+    pub grants: Grants,
+    /// Cold tiers by name, in which such restores look for archived objects.
+    pub tiers: BTreeMap<String, Bucket>,
     /// Check that precedes each deletion of old points.
     pub may_delete: DeletionCheck,
     /// Registry for the backup's counters and gauges.

@@ -1,6 +1,7 @@
 //! `cairn admin backup`: shows the backup, lists its points, requests new ones and checks, and restores files.
 
 mod browse;
+mod drill;
 mod points;
 mod restore;
 
@@ -45,10 +46,15 @@ enum BackupCommand {
     /// and `backup.verify_period` decides whether it is read back. Otherwise it takes a snapshot of the metadata, and
     /// verifies it.
     Now(WaitArguments),
-    /// Test the backup by restoring it into a temporary directory.
+    /// Make a backup now, and read all of its files back.
     ///
-    /// The newest changes are backed up first. The test runs on the node that writes the backup.
+    /// Its metadata is restored into a temporary directory, on the node that writes the backup.
     Verify(WaitArguments),
+    /// Rehearse the restore of a point, and change nothing.
+    ///
+    /// The node that writes the backup restores the metadata into a temporary directory, reads and decrypts each object
+    /// from the backup, and removes the directory. Exits with 2 if something cannot be restored.
+    Drill(drill::DrillArguments),
 }
 
 pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
@@ -58,6 +64,7 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
         Some(BackupCommand::Verify(wait)) => (wait, true),
         Some(BackupCommand::Browse(arguments)) => return browse::run(cli, arguments),
         Some(BackupCommand::Restore(arguments)) => return restore::run(cli, arguments),
+        Some(BackupCommand::Drill(arguments)) => return drill::run(cli, arguments),
         Some(BackupCommand::List) => return points::run(cli),
         Some(BackupCommand::Status) | None => {
             let backup = request(show())?;

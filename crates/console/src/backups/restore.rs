@@ -20,6 +20,7 @@ struct Options {
     to: Option<String>,
     overwrites: bool,
     has_all_versions: bool,
+    allows_new_readers: bool,
 }
 
 #[derive(Template)]
@@ -58,6 +59,7 @@ pub(super) fn submit(context: &Context) -> impl Future<Output = Result<Response,
         to: new_name(context.field("to"), &source),
         overwrites: context.is_checked("overwrite"),
         has_all_versions: context.is_checked("versions"),
+        allows_new_readers: context.is_checked("readers"),
     };
     let preview = options.link(&source, "restore-backup");
     std::future::ready(Ok(redirect(preview.with("preview", "on"))))
@@ -91,6 +93,7 @@ async fn start(context: &Context, is_dry_run: bool) -> Result<Response, PageErro
         to: options.to,
         overwrites: options.overwrites,
         has_all_versions: options.has_all_versions,
+        allows_new_readers: options.allows_new_readers,
         is_dry_run,
     };
     let mut run = Run::new(StepRequest {
@@ -150,6 +153,7 @@ impl Options {
             to: context.optional("to").map(str::to_owned),
             overwrites: context.optional("overwrite").is_some(),
             has_all_versions: context.optional("versions").is_some(),
+            allows_new_readers: context.optional("readers").is_some(),
         }
     }
 
@@ -159,6 +163,7 @@ impl Options {
             .with_optional("to", self.to.as_ref())
             .with_optional("overwrite", self.overwrites.then_some("on"))
             .with_optional("versions", self.has_all_versions.then_some("on"))
+            .with_optional("readers", self.allows_new_readers.then_some("on"))
     }
 }
 
@@ -301,6 +306,7 @@ impl RunPage<'_> {
         let flags = [
             ("--overwrite", self.options.overwrites),
             ("--all-versions", self.options.has_all_versions),
+            ("--allow-new-readers", self.options.allows_new_readers),
             ("--dry-run", self.run.is_preview()),
         ];
         let flags = flags.into_iter().filter(|(_, is_set)| *is_set);

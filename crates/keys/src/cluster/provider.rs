@@ -84,6 +84,11 @@ impl ClusterKeys {
         if !key.is_enabled {
             return Err(KeyError::Disabled(key.name.clone()));
         }
+        self.material_of(key, version)
+    }
+
+    /// Opens a version of a key, whether or not the key is enabled.
+    pub(crate) fn material_of(&self, key: &ClusterKey, version: u32) -> Result<WrappingKey, KeyError> {
         let stored = version
             .checked_sub(1)
             .and_then(|index| key.versions.get(index as usize));

@@ -2,11 +2,10 @@
 //!
 //! Nothing that clients see changes, so a repair needs no consent, and no lock applies.
 
-use std::collections::BTreeSet;
-
-use cairn_cluster_client::{Blobs, MutateError, QueryError};
+use cairn_cluster_client::{MutateError, QueryError};
 use cairn_engine::RestoreError;
-use cairn_types::id::{BlobId, VersionId};
+use cairn_types::archive::Archive;
+use cairn_types::id::VersionId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{PartContent, extents};
@@ -17,18 +16,22 @@ use super::{Copier, SavedBytes};
 use crate::partial::failure::Failure;
 use crate::partial::saved::{PAGE_LEN_MAX, whole_body};
 
+const LOST_IN_TIER: &str =
+    "its cold tier has lost it, and only a point from before it was archived has its data";
+
 /// State of the bytes of a present version.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::partial) enum Condition {
     Readable,
     /// The lost blobs were written again, or would be without a dry run.
     Repaired,
-    /// Blobs are lost, and the point has the bytes only under another data key or in other pieces.
+    /// A cold tier has lost the bytes. Or blobs are lost, and the point has the bytes only under another data key or
+    /// in other pieces.
     Lost,
 }
 
 impl Copier<'_> {
-    /// Repairs the present version `id` from `saved`, if the disks have too few shards of any of its blobs.
+    /// Reads the present version `id`, and repairs it from `saved` if any of its blobs is unreadable.
     pub(in crate::partial) async fn repair(
         &self,
         key: &ObjectKey,
@@ -44,8 +47,20 @@ impl Copier<'_> {
             Err(QueryError::Refused(Refusal::NoSuchVersion)) => return Err(Failure::Overtaken),
             present => present?.value,
         };
+        if let Some(archive) = &present.archive {
+            // Downloads from a tier cost money, and are of use only if the point could replace the copy.
+            let has_bytes = saved.archive.as_ref().is_none_or(Archive::is_restored);
+            if !Box::pin(self.is_in_tier(&present, archive, has_bytes)).await? {
+                return has_bytes
+                    .then_some(Condition::Lost)
+                    .ok_or_else(|| Failure::skip(LOST_IN_TIER));
+            }
+            if !archive.is_restored() {
+                return Ok(Condition::Readable);
+            }
+        }
         let bodies = self.present_bodies(&present).await?;
-        let lost = self.lost_blobs(key, &bodies).await?;
+        let lost = Box::pin(self.lost_blobs(&bodies)).await?;
         if lost.is_empty() {
             return Ok(Condition::Readable);
         }
@@ -91,27 +106,6 @@ impl Copier<'_> {
             bodies.extend(page);
         }
         Ok(bodies)
-    }
-
-    /// Returns the blobs that a census would count as unreadable. Reads only the lists of the disks.
-    async fn lost_blobs(
-        &self,
-        key: &ObjectKey,
-        bodies: &[PartContent],
-    ) -> Result<BTreeSet<BlobId>, Failure> {
-        let all = bodies.iter().flat_map(|body| extents(&body.content));
-        let ids: Vec<_> = all.map(|extent| extent.blob).collect();
-        if ids.is_empty() {
-            return Ok(BTreeSet::new());
-        }
-        let store = &self.destination.store;
-        let blobs = Blobs::new(store.engine.buckets().meta().clone());
-        let group = self.bucket()?.group_of(key.as_str());
-        let entries = blobs.entries(group, &ids).await?;
-        let layout = store.topology.current();
-        let surveys = store.surveyor.survey(&layout, entries).await?;
-        let lost = surveys.iter().filter(|survey| !survey.is_readable());
-        Ok(lost.map(|survey| survey.entry.extent.blob).collect())
     }
 
     async fn replace(

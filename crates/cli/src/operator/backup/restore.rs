@@ -25,6 +25,7 @@ const LISTED_MAX: usize = 100_000;
 const KEPT_NOTE: &str = "The bucket keeps no versions, so the objects marked `keep` would be lost. --overwrite replaces them, and --to restores under another name.";
 
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 pub(super) struct RestoreArguments {
     /// Bucket, or a folder or file in it, by its name at the time of the point.
     #[arg(value_name = "BUCKET[/PATH]")]
@@ -41,6 +42,9 @@ pub(super) struct RestoreArguments {
     /// Also bring back earlier versions and delete markers. All versions keep their ids and dates.
     #[arg(long)]
     all_versions: bool,
+    /// Restore even if somebody can read the files there who could not at the time of the point.
+    #[arg(long)]
+    allow_new_readers: bool,
     /// Only list what would change.
     #[arg(long)]
     dry_run: bool,
@@ -75,6 +79,7 @@ pub(super) fn run(cli: &Cli, arguments: &RestoreArguments) -> Result<ExitCode> {
         to: to.map(|to| to.strip_prefix("s3://").unwrap_or(to).to_owned()),
         overwrites: arguments.overwrite,
         has_all_versions: arguments.all_versions,
+        allows_new_readers: arguments.allow_new_readers,
         is_dry_run: arguments.dry_run,
     };
     run_steps(cli, restore, &mut report)?;
