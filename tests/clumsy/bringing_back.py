@@ -39,13 +39,15 @@ def bring_back_files(operator: Operator, admin: Admin) -> None:
     if backup.returncode:
         return
     saved = contents(operator.client())
+    point = str(json.loads(backup.stdout)["restorable_ms"])
+    drill(admin, point, len(saved))
     operator.put(DELETED, None)
     write(OVERWRITTEN)
     write(ADDED)
     operator.write()
     path, is_renamed = operator.random.choice(("", FOLDER, DELETED, OVERWRITTEN)), operator.random.random() < 0.4
     command = ["backup", "restore", f"{BUCKET}/{path}".removesuffix("" if path else "/")]
-    command += ["--point", str(json.loads(backup.stdout)["restorable_ms"])]
+    command += ["--point", point]
     chosen = {key: content for key, content in saved.items() if key.startswith(path)}
     if is_renamed and not path:
         into_another_bucket(operator, admin, command, chosen)
@@ -60,6 +62,13 @@ def bring_back_files(operator: Operator, admin: Admin) -> None:
     run(operator, admin, command, missing, is_partial=bool(different))
     # Without a difference, this is a mere repetition.
     run(operator, admin, [*command, "--overwrite"], different, is_partial=False)
+
+
+def drill(admin: Admin, point: str, objects: int) -> None:
+    """Drills a point that has just been made, with at least this many objects outside the cold tier."""
+    result = admin("backup", "drill", point, "--json")
+    if result.returncode or json.loads(result.stdout)["read"] < objects:
+        raise Violation("drill", f"exit {result.returncode}: {last_lines(result.stdout + result.stderr, 30)}")
 
 
 def run(operator: Operator, admin: Admin, command: list[str], changes: dict[str, bytes], is_partial: bool | None):

@@ -144,6 +144,21 @@ def restore_elsewhere(owner: Owner, point_ms: int) -> str | None:
         )
 
 
+def read_older_point(owner: Owner, status: Status) -> int | None:
+    """The list promises that a point without defects can be restored, if the server still has its master keys."""
+    backup = status.field("full_backup") or {}
+    if not status.is_healthy or not backup.get("read_back") or backup["older_master_keys"]:
+        return None
+    points = json.loads(owner.machine.admin("backup", "list", "--json").stdout or "{}").get("points", [])
+    intact = [point["number"] for point in points[1:] if point["is_of_present_history"] and not point["defects"]]
+    return min(intact, default=None)
+
+
+def drill(owner: Owner, point: int) -> str | None:
+    result = owner.machine.admin("backup", "drill", point)
+    return f"the drill fails: {last_lines(result.stdout + result.stderr, 8)}" if result.returncode else None
+
+
 def read_disk_backup(owner: Owner, status: Status) -> bool | None:
     """An older backup would name blobs that have been freed since, so only one with the last write is cashed."""
     age_ms = status.field("backup", "age_ms")
@@ -266,6 +281,7 @@ CLAIMS = [
     Claim("restart", lambda _, status: status.is_healthy or None, restart_a_copy, ["disks", "keys"]),
     Claim("room", read_room, store_small_objects, ["disks"]),
     Claim("backup", read_backup, restore_elsewhere, ["backup", "keys"]),
+    Claim("drill", read_older_point, drill, ["backup", "keys"]),
     Claim("covered", read_coverage, find_unnamed_gap, []),
     Claim("backup-on-disks", read_disk_backup, restore_metadata, ["disks", "keys"]),
 ]

@@ -59,6 +59,11 @@ def back_up(owner: Owner) -> None:
     owner.machine.admin("backup", "now", "--wait")
 
 
+def forget_damaged_points(owner: Owner) -> None:
+    if points := owner.status().field("full_backup", "read_back", "damaged_points"):
+        owner.machine.admin("backup", "forget", *points, "--yes")
+
+
 def take_census(owner: Owner) -> None:
     owner.machine.admin("census", "--wait")
 
@@ -108,6 +113,7 @@ REMEDIES: dict[str, list[Callable[[Owner], None]]] = {
     "place-missing": [accept_place],
     "census-outdated": [take_census],
     "backup-stale": [back_up, back_up],
+    "backup-damaged": [forget_damaged_points, forget_damaged_points],
     "backup-failing": [back_up],
     "backup-missing": [back_up],
 }

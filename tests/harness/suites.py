@@ -99,7 +99,7 @@ SUITES = [
 ]
 
 SHORT_FAULTS = "kills power-cuts contended-keys slow-disk disk-lost-6x2 restore-from-disks disasters"
-SHORT_IMPORTS = "bad_sources from_minio switch_running"
+SHORT_IMPORTS = "bad_sources from_minio switch_running locked_backups"
 SHORT_HELM = "make helm-test ARGS='cluster test_buckets'"
 # Suites of `make acceptance`, with a shorter command if they need one. With warm builds, all must fit into an hour.
 SHORT_FORMS = {

@@ -1,4 +1,4 @@
-"""Tests `cairn admin import` with real sources. The directory of a failed scenario is kept."""
+"""Tests `cairn admin import` and the locked backup with real servers. The directory of a failed scenario is kept."""
 
 import argparse
 import contextlib
@@ -14,12 +14,13 @@ import bad_sources
 import figures
 import histories
 import imitations
+import locked_backups
 import predictions
 import switching
 
 GROUPS = {
     module.__name__: module.SCENARIOS
-    for module in (bad_sources, imitations, switching, predictions, histories, figures)
+    for module in (bad_sources, imitations, switching, predictions, histories, figures, locked_backups)
 }
 CHOICES = GROUPS | {scenario.__name__: [scenario] for group in GROUPS.values() for scenario in group}
 

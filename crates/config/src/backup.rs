@@ -29,7 +29,7 @@ pub struct BackupSection {
     pub snapshot_interval: Period,
     /// Time between two backups of everything.
     pub full_interval: Period,
-    /// Time within which each file of the newest backup of everything is read back; 0 for only on request.
+    /// Time within which each file of all backups of everything is read back; 0 for only on request.
     /// `Config::backup_verify_period` has the value that applies.
     pub verify_period: Period,
     /// Age at which a snapshot is deleted, if a newer one is verified.

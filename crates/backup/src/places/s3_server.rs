@@ -30,6 +30,8 @@ pub(crate) struct Contents {
     pub(crate) is_default_governance: bool,
     /// Status and code with which the settings of Object Lock are refused.
     pub(crate) settings_fault: Option<(u16, &'static str)>,
+    /// Keys that are listed in the class `GLACIER`, each with whether it can be read.
+    pub(crate) archived: BTreeMap<String, bool>,
     pub(crate) now_ms: u64,
     /// Actions without `s3:` that the key lacks.
     pub(crate) denied: BTreeSet<&'static str>,
@@ -132,6 +134,7 @@ impl Contents {
                 self.add(key, Some(request.body().clone()), lock);
             }
             Method::DELETE => self.add(key, None, None),
+            _ if self.archived.get(key) == Some(&false) => return Err((403, "InvalidObjectState")),
             _ => return self.current(key).ok_or((404, "NoSuchKey")),
         }
         Ok(Bytes::new())
@@ -210,11 +213,13 @@ impl Contents {
         let entries = self.objects.keys().filter_map(|key| {
             let len = self.current(key)?.len();
             let name = key.strip_prefix(prefix)?;
+            let class = if self.archived.contains_key(key) { "GLACIER" } else { "STANDARD" };
+            let fields = format!("<Size>{len}</Size><StorageClass>{class}</StorageClass>");
             Some(match name.split_once('/').filter(|_| is_delimited) {
                 Some((folder, _)) => (format!("{folder}/"), folder_entry(prefix, folder)),
                 None => (
                     name.to_owned(),
-                    format!("<Contents><Key>{key}</Key><Size>{len}</Size></Contents>"),
+                    format!("<Contents><Key>{key}</Key>{fields}</Contents>"),
                 ),
             })
         });

@@ -110,3 +110,18 @@ async fn missing_directory_is_a_failure_and_is_not_created() {
     assert!(store.list("").await.is_err());
     assert!(!root.exists());
 }
+
+#[tokio::test]
+async fn file_counts_as_archived_only_if_it_cannot_be_read() {
+    let server = Arc::new(S3Server::default());
+    let store = server.open();
+    for name in ["packs/1", "packs/2"] {
+        store.put(name, "content".into()).await.unwrap();
+    }
+    assert_eq!(store.find_archived("packs/").await.unwrap(), None);
+    for (is_readable, expected) in [(true, None), (false, Some("packs/2"))] {
+        server.0.lock().archived = [("own/packs/2".to_owned(), is_readable)].into();
+        let found = store.find_archived("packs/").await.unwrap();
+        assert_eq!(found.as_deref(), expected);
+    }
+}

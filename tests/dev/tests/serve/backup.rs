@@ -1,8 +1,10 @@
 //! The backup of everything, and its restore onto other disks.
 
 mod claims;
+mod drill;
 mod locks;
 mod partial;
+mod readers;
 mod resumption;
 
 use std::fs;

@@ -111,6 +111,28 @@ fn unmounted_place_is_not_claimed_and_gets_nothing_written() {
 }
 
 #[test]
+fn wrong_key_of_the_bucket_is_named_as_the_cause() {
+    let (_other, target) = one_disk_server("wrong-backup-key", &[]);
+    run(&target, "bucket create backups", 0);
+    let (scratch, options) = with_backup(1);
+    let secret = scratch.path().join("secret");
+    fs::write(&secret, "not-the-secret").unwrap();
+    let endpoint = format!("http://{}", target.options().s3);
+    let options = options
+        .env("CAIRN_BACKUP_DESTINATION", "s3://backups/cairn")
+        .env("CAIRN_BACKUP_ENDPOINT", &endpoint)
+        .env("CAIRN_BACKUP_ACCESS_KEY", ACCESS_KEY)
+        .env("CAIRN_BACKUP_SECRET_KEY_FILE", secret.to_str().unwrap());
+    let server = Server::start(&options);
+
+    wait_for_backup(&server, |backup| backup["is_key_refused"] == true);
+
+    let findings = run(&server, "backup", 2)["findings"].to_string();
+    assert!(findings.contains("correct backup.access_key"), "{findings}");
+    assert!(!findings.contains("bring the place back"), "{findings}");
+}
+
+#[test]
 fn restore_follows_a_successor_but_does_not_choose_between_histories() {
     let (scratch, options) = with_backup(1);
     let original = start_with_objects(&options);
@@ -226,7 +248,7 @@ fn restores(options: &Options, arguments: &[&str], objects: &str) -> bool {
     has(&Server::start(&new), objects)
 }
 
-fn newest_large_pack(place: &Path) -> PathBuf {
+pub(super) fn newest_large_pack(place: &Path) -> PathBuf {
     let large = files(place).into_iter().filter_map(|file| {
         let metadata = file.metadata().ok().filter(|one| one.len() > 100_000)?;
         Some((metadata.modified().unwrap(), file))

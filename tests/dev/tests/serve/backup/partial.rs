@@ -1,6 +1,7 @@
 //! A bucket, folder or file comes back from a point into the running server.
 
 use std::fs;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -10,30 +11,33 @@ use cairn_dev_tests::checksum::{Algorithm, md5_base64};
 use cairn_dev_tests::client::part_element;
 use cairn_dev_tests::connection::Response;
 use cairn_dev_tests::request::Request;
-use cairn_dev_tests::server::Server;
-use cairn_dev_tests::xml;
+use cairn_dev_tests::server::{ACCESS_KEY, SECRET_KEY, Server};
+use cairn_dev_tests::{wait, xml};
 use serde_json::Value;
 
 use super::{files, with_backup};
 use crate::census::run;
 use crate::damage::flip_in_records;
-use crate::fixture::{BUCKET, MIB, TestObject, runtime, write_all};
+use crate::fixture::{BUCKET, MIB, TestObject, one_disk_server, runtime, write_all};
 use crate::shared_data::move_in_parts;
 
 const CUSTOMER_KEY: &[u8] = b"Zq7#customer+key/of=32&bytes~Xw9";
 const ENCRYPTION: &str = "x-amz-server-side-encryption";
 
 /// First folders of the keys, which name the encryption of their objects.
-const FORMS: [&str; 4] = ["plain", "AES256", "aws:kms", "customer"];
+pub(super) const FORMS: [&str; 4] = ["plain", "AES256", "aws:kms", "customer"];
 
 /// Names of the objects of each form.
-const SHAPES: [&str; 4] = ["empty", "inline", "blob", "parts"];
+pub(super) const SHAPES: [&str; 4] = ["empty", "inline", "blob", "parts"];
 
 const KMS_BY_DEFAULT: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
     <SSEAlgorithm>aws:kms</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
 
 const LIFECYCLE: &str = "<LifecycleConfiguration><Rule><ID>old</ID><Filter/><Status>Enabled</Status>\
     <Expiration><Days>9</Days></Expiration></Rule></LifecycleConfiguration>";
+
+const TRANSITION: &str = "<LifecycleConfiguration><Rule><ID>cold</ID><Filter/><Status>Enabled</Status>\
+    <Transition><Days>1</Days><StorageClass>GLACIER</StorageClass></Transition></Rule></LifecycleConfiguration>";
 
 #[test]
 fn objects_come_back_whole_and_readable_under_another_name() {
@@ -347,8 +351,8 @@ fn objects_whose_data_is_lost_are_repaired_in_place() {
     run(&server, "backup now --wait", 0);
     server.kill();
     flip_in_records(&options.disks[0], None, 1_000);
+    // Neither a client nor a scrub has met the damage.
     let server = Server::start(&options);
-    run(&server, "scrub start --wait", 2);
 
     for (flags, count) in [("--dry-run", 3), ("--overwrite", 3), ("--all-versions", 1)] {
         let report = run(&server, &format!("backup restore old {flags}"), 0);
@@ -394,6 +398,50 @@ fn copies_that_share_lost_data_are_repaired_together() {
     }
 }
 
+#[test]
+fn archived_object_is_unchanged_only_while_its_tier_has_it() {
+    let (_other, tier) = one_disk_server("restore-tier", &[]);
+    run(&tier, "bucket create archive", 0);
+    let (scratch, options) = with_backup(1);
+    let secret = scratch.path().join("secret");
+    fs::write(&secret, SECRET_KEY).unwrap();
+    let options = options
+        .env("CAIRN_TIERS_COLD_URL", "s3://archive")
+        .env("CAIRN_TIERS_COLD_ENDPOINT", &format!("http://{}", tier.options().s3))
+        .env("CAIRN_TIERS_COLD_ACCESS_KEY", ACCESS_KEY)
+        .env("CAIRN_TIERS_COLD_SECRET_KEY_FILE", secret.to_str().unwrap())
+        .env("CAIRN_LIFECYCLE_DAY", "1s")
+        .env("CAIRN_BACKUP_INTERVAL", "200ms");
+    let server = Server::start(&options);
+    let root = server.root();
+    run(&server, "bucket create files", 0);
+    run(&server, "storage-class set GLACIER --tier cold", 0);
+    put(&root, "scan", "content");
+    let point = run(&server, "backup now --wait", 0)["restorable_ms"].clone();
+    configure(&root, "files", "lifecycle", TRANSITION);
+    let is_archived = || root.send(object("GET", "files", "scan")).status == 403;
+    assert!(wait::until(Duration::from_mins(1), is_archived));
+    root.send(Request::new("DELETE", "/files").query("lifecycle", "")).ok();
+    run(&server, "backup now --wait", 0);
+    let from_before = format!("backup restore files --point {point}");
+    assert_eq!(counts(&run(&server, &from_before, 0)), [0, 0, 0, 1, 0, 0]);
+    assert_eq!(run(&server, "backup drill", 0)["archived"], 1);
+
+    let listing = tier.root().send(Request::new("GET", "/archive"));
+    let copies = xml::texts(&listing.body, "Key");
+    let copy = copies.iter().find(|key| !key.starts_with("mark")).unwrap();
+    let len = tier.root().send(Request::key("GET", "archive", copy)).body.len();
+    tier.root().send(Request::key("PUT", "archive", copy).body(vec![0; len])).ok();
+    assert_eq!(counts(&run(&server, &from_before, 2)), [0, 0, 0, 0, 0, 1]);
+    tier.root().send(Request::key("DELETE", "archive", copy)).ok();
+    let report = run(&server, "backup restore files --overwrite", 2).to_string();
+    assert!(report.contains("its cold tier has lost it"), "{report}");
+
+    let replaced = run(&server, &format!("{from_before} --overwrite"), 0);
+    assert_eq!(counts(&replaced), [0, 1, 0, 0, 0, 0]);
+    assert_eq!(get(&root, "scan"), "content");
+}
+
 /// Returns a request for an object, with the customer's key if its name calls for one.
 fn object(method: &'static str, bucket: &str, key: &str) -> Request {
     let request = Request::key(method, bucket, key);
@@ -413,7 +461,7 @@ fn object(method: &'static str, bucket: &str, key: &str) -> Request {
 }
 
 /// Writes an object of the form and the shape that its key names, with every kind of attribute.
-fn write_object(root: &Caller, key: &str) {
+pub(super) fn write_object(root: &Caller, key: &str) {
     let (form, shape) = key.split_once('/').unwrap();
     let len = match shape {
         "empty" => 0,
@@ -520,7 +568,7 @@ fn counts(report: &Value) -> [u64; 6] {
 }
 
 #[track_caller]
-fn assert_refused(server: &Server, arguments: &str, reason: &str) {
+pub(super) fn assert_refused(server: &Server, arguments: &str, reason: &str) {
     let words = ["backup", "restore"]
         .into_iter()
         .chain(arguments.split(' '));

@@ -1,0 +1,70 @@
+//! A restore of files gives them to new readers only if the operator allows that.
+
+use cairn_dev_tests::policy::{allow, document, statement};
+use cairn_dev_tests::request::Request;
+use cairn_dev_tests::server::Server;
+
+use super::partial::assert_refused;
+use super::with_backup;
+use crate::census::run;
+
+#[test]
+fn bucket_whose_name_a_user_of_the_default_account_has_taken_gets_no_files() {
+    let (_scratch, options) = with_backup(1);
+    let server = Server::start(&options);
+    let acme = server.add_account("acme", "111111111111");
+    acme.send(Request::new("PUT", "/payroll")).ok();
+    let salaries = |method| Request::key(method, "payroll", "salaries");
+    acme.send(salaries("PUT").body("secret")).ok();
+    let mallory = server.root().create_user("mallory");
+    let rights = ["s3:CreateBucket", "s3:PutBucketPolicy"].map(|action| statement("Allow", action, "*"));
+    server.root().put_policy("User", "mallory", &document(&rights));
+    run(&server, "backup now --wait", 0);
+    acme.send(salaries("DELETE")).ok();
+    acme.send(Request::new("DELETE", "/payroll")).ok();
+
+    mallory.send(Request::new("PUT", "/payroll")).ok();
+    assert_refused(&server, "payroll", "now belongs to the root user");
+    mallory.put_bucket_policy("payroll", &public("payroll/*"));
+    for arguments in ["payroll --to payroll --dry-run", "payroll --to payroll"] {
+        assert_refused(&server, arguments, "readable for everybody");
+    }
+    assert_eq!(server.root().send(salaries("GET")).status, 404);
+
+    let notes = run(&server, "backup restore payroll --allow-new-readers", 0)["notes"].to_string();
+    assert!(notes.contains("created after the backup") && notes.contains("for everybody"), "{notes}");
+    server.root().send(salaries("GET")).ok();
+}
+
+#[test]
+fn only_readers_who_were_none_in_the_point_stop_a_restore() {
+    let (_scratch, options) = with_backup(1);
+    let server = Server::start(&options);
+    let root = server.root();
+    run(&server, "bucket create files", 0);
+    for key in ["private/a", "public/a", "team/a"] {
+        root.send(Request::key("PUT", "files", key).body("1")).ok();
+    }
+    root.put_bucket_policy("files", &public("files/public/*"));
+    run(&server, "grant alice files/team", 0);
+    run(&server, "backup now --wait", 0);
+
+    for harmless in ["files", "files --to copy", "files/team --to files/private/old"] {
+        run(&server, &format!("backup restore {harmless}"), 0);
+    }
+    assert_refused(&server, "files/private --to files/public/old", "for everybody,");
+    assert_refused(&server, "files/private/a --to files/team/b", "for alice,");
+    run(&server, "grant alice copy/private", 0);
+    assert_refused(&server, "files --to copy", "for alice,");
+
+    drop(root.create_user("bob"));
+    root.put_policy("User", "bob", &allow("s3:GetObject", "*"));
+    assert_refused(&server, "files/private", "for bob,");
+    run(&server, "backup restore files/public", 0);
+}
+
+/// Returns a bucket policy that lets everybody read the keys of a pattern.
+fn public(pattern: &str) -> String {
+    let reading = statement("Allow", "s3:GetObject", &format!("arn:aws:s3:::{pattern}"));
+    document(&[reading + ",'Principal':'*'"])
+}
