@@ -12,7 +12,7 @@ from destination import Cairn
 from paths import BINARY
 from waiting import wait_until
 
-BUCKET, HOUR_MS = "backups", 3_600_000
+BUCKET, DAY_MS = "backups", 86_400_000
 LOCKED_FOLDERS = ("/points/", "/volumes/", "/packs/")
 
 
@@ -29,7 +29,7 @@ class Store(Cairn):
             "CAIRN_BACKUP_ENDPOINT": place.url,
             "CAIRN_BACKUP_ACCESS_KEY": place.access_key,
             "CAIRN_BACKUP_SECRET_KEY_FILE": secret,
-            "CAIRN_BACKUP_RETENTION": "1h",
+            "CAIRN_BACKUP_RETENTION": "2d",
         }
         super().__init__(name, subcommand="serve", variables=variables)
 
@@ -80,7 +80,7 @@ def survive_an_attack(place: Client) -> None:
     with Store("original", place, "attacked") as store:
         report = store.backup("verify --wait")
         point = report["restorable_ms"]
-        assert report["locked_until_ms"] == point + HOUR_MS, report
+        assert report["locked_until_ms"] == point + 2 * DAY_MS, report
         assert not report["findings"], report
         attack(place)
         drill = store.backup(f"drill {point}")

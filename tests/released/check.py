@@ -311,15 +311,20 @@ def check_restore_onto_cluster(binary: Path, manifest: Json, release: Path, scra
 
 
 def check_continued_backup(server: Store, backup: Path) -> Iterator[str]:
-    """Adds a point to the release's backup, which must build on the volumes that are there."""
+    """Adds a point to the release's backup, which must build on the volumes that are there, and drills the old one."""
     released = {path.name for path in backup.glob("*/volumes/*")}
     released_bytes = sum(path.stat().st_size for path in backup.glob("*/packs/*"))
+    released_point = max(path.name for path in backup.glob("*/points/*"))
     result = server.run("admin", "backup", "verify", "--wait")
     yield from differences(0, result.returncode, f"exit code of a new backup: {result.stdout}{result.stderr}")
     packs = [path for path in backup.glob("*/packs/*") if path.name.split("-")[0] not in released]
     sent_bytes = sum(path.stat().st_size for path in packs)
     if not 0 < sent_bytes < released_bytes / 2:
         yield f"a new backup has sent {sent_bytes} bytes to one of {released_bytes} bytes"
+    drill = server.run("admin", "backup", "drill", released_point, "--json")
+    report = json.loads(drill.stdout or "{}")
+    if not report.get("read") or report["unreadable"]:
+        yield f"the drill of the release's point has failed: {drill.stdout}{drill.stderr}"
 
 
 def record_inodes(disks: list[Path]) -> None:

@@ -22,8 +22,8 @@ pub(crate) async fn serve(schedule: &Schedule, call: BackupCall) -> Bytes {
         BackupCall::Browse(request) => encode(&schedule.partial.list(site, request).await),
         BackupCall::RestoreStep(request) => encode(&schedule.partial.step(site, *request).await),
         BackupCall::Drill(request) => {
- encode(&schedule.drills.step(site, &schedule.lookout, request).await)
-}
+            encode(&schedule.drills.step(site, &schedule.lookout, request).await)
+        }
         BackupCall::Points(request) => encode(&points::list(site, request).await),
     }
 }

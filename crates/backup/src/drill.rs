@@ -229,7 +229,12 @@ impl Drill {
     }
 }
 
-fn record(report: &mut DrillReport, bucket: &BucketEntry, listed: &ListedVersion, outcome: Outcome) {
+fn record(
+    report: &mut DrillReport,
+    bucket: &BucketEntry,
+    listed: &ListedVersion,
+    outcome: Outcome,
+) {
     match outcome {
         Outcome::Read => report.read += 1,
         Outcome::Undecrypted => {

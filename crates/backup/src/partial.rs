@@ -25,7 +25,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
-use cairn_admin_api::partial_restore::{ListRequest, Listing, Position, Restore, Step, StepRequest};
+use cairn_admin_api::partial_restore::{
+    ListRequest, Listing, Position, Restore, Step, StepRequest,
+};
 use cairn_runtime::{Mutex, Tasks};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -61,7 +63,12 @@ impl PartialRestores {
             tiers: Arc::new(parts.tiers.clone()),
         };
         Self {
-            jobs: Jobs::new("restore", RESTORES_MAX, tasks.clone(), Arc::clone(store.clock())),
+            jobs: Jobs::new(
+                "restore",
+                RESTORES_MAX,
+                tasks.clone(),
+                Arc::clone(store.clock()),
+            ),
             store,
             tasks: tasks.clone(),
             last_point: Mutex::default(),
@@ -99,7 +106,10 @@ impl PartialRestores {
                 pass::step(store, point, restore.clone(), position.clone(), pending).boxed()
             };
             let request = (restore.clone(), position.clone());
-            let state = self.jobs.follow(position.cursor.run, &request, work).await?;
+            let state = self
+                .jobs
+                .follow(position.cursor.run, &request, work)
+                .await?;
             Ok(match state {
                 JobState::Done(step) => step,
                 JobState::Running { done_bytes } => Step {

@@ -195,10 +195,17 @@ impl IdentityService {
 
     /// Builds a directory of other accounts and records than the store's present ones, such as those in a backup.
     /// `accounts` are sorted by id.
-    pub fn directory_of(&self, accounts: Vec<AccountEntry>, records: Vec<RecordChange>) -> Directory {
+    pub fn directory_of(
+        &self,
+        accounts: Vec<AccountEntry>,
+        records: Vec<RecordChange>,
+    ) -> Directory {
         let present = self.last_known();
         let mut directory = Directory::new(present.root.clone(), present.convention);
-        let ids: Vec<_> = accounts.iter().map(|entry| entry.account.id.clone()).collect();
+        let ids: Vec<_> = accounts
+            .iter()
+            .map(|entry| entry.account.id.clone())
+            .collect();
         directory.apply_records(records);
         directory.set_accounts(Arc::new(Identities::new(Epoch::new(0), accounts)), &ids);
         directory

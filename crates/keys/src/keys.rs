@@ -207,7 +207,9 @@ impl Keys {
             let key = saved.iter().find(|key| key.name == envelope.name);
             let key = key.ok_or_else(|| KeyError::NotFound(envelope.name.to_owned()))?;
             let version = self.cluster.version(envelope.reference);
-            let wrapping = self.cluster.material_of(key, version.ok_or(KeyError::Damaged)?)?;
+            let wrapping = self
+                .cluster
+                .material_of(key, version.ok_or(KeyError::Damaged)?)?;
             let opened = envelope.open(&wrapping, context(&encryption.mode));
             opened.ok_or(KeyError::Damaged)
         })

@@ -128,7 +128,8 @@ pub use label::{ClusterIdentity, LabelError};
 pub use meta::{GenesisError, GroupMembers, Meta};
 pub use open::OpenError;
 pub use restore::{
-    DraftReader, Restore, RestoreReport, RestoreTarget, SavedGroup, SavedHistory, SavedRows, is_superseded,
+    DraftReader, Restore, RestoreReport, RestoreTarget, SavedGroup, SavedHistory, SavedRows,
+    is_superseded,
 };
 pub use salvage::{Salvage, SalvageReport};
 pub use service::{

@@ -194,13 +194,13 @@ impl Rejection {
 /// Whether a request of a [`crate::Bucket`] has failed because the server rejects its keys, or denies them the access.
 pub fn is_key_refusal(error: &io::Error) -> bool {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
-    inner.and_then(Error::rejection).is_some_and(|rejection| {
-        match rejection.code.as_str() {
+    inner
+        .and_then(Error::rejection)
+        .is_some_and(|rejection| match rejection.code.as_str() {
             "ExpiredToken" | "InvalidToken" | "TokenRefreshRequired" => true,
             "InvalidObjectState" | "RequestTimeTooSkewed" => false,
             _ => matches!(rejection.status().as_u16(), 401 | 403),
-        }
-    })
+        })
 }
 
 /// Converts the error for a missing object or upload to `None`.

@@ -73,7 +73,9 @@ impl Grants {
             for holder in Holder::all(after.directory) {
                 tokio::task::yield_now().await;
                 if timer_now() > deadline {
-                    return Err(ChangeError::refused("the policies take too long to compare"));
+                    return Err(ChangeError::refused(
+                        "the policies take too long to compare",
+                    ));
                 }
                 let identity = holder.identity(&self.identities, after.directory)?;
                 if trusted_owner == Some(identity.id.as_str()) {

@@ -157,7 +157,10 @@ impl Probe<'_> {
     pub(super) fn reading(&self, key: &ObjectKey) -> Reading {
         let is_allowed = |circumstances| {
             ACTIONS.into_iter().any(|(right, action)| {
-                right == Right::Read && self.evaluate(action, key, circumstances, decide).is_allowed()
+                right == Right::Read
+                    && self
+                        .evaluate(action, key, circumstances, decide)
+                        .is_allowed()
             })
         };
         if is_allowed(Circumstances::Usual) {

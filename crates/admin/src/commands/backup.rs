@@ -125,7 +125,12 @@ fn with_scope(manager: &ClusterManager, mut backup: Backup) -> Backup {
     backup
 }
 
-fn of_everything(manager: &ClusterManager, metadata: &MetadataReport, full: FullBackup, has_tiers: bool) -> Backup {
+fn of_everything(
+    manager: &ClusterManager,
+    metadata: &MetadataReport,
+    full: FullBackup,
+    has_tiers: bool,
+) -> Backup {
     let now_ms = manager.meta.clock().now().as_millis();
     let is_requested = full.is_requested();
     let mut findings = views::check(metadata);

@@ -62,16 +62,26 @@ impl StoredItems {
                 ids.retain(|id| !contents.sparse_volumes.contains(id));
             }
         }
-        let is_whole = |volume: &Volume| inventory.first_damage(&volume.id, volume.size()).is_none();
+        let is_whole =
+            |volume: &Volume| inventory.first_damage(&volume.id, volume.size()).is_none();
         Self::build(archive, ids, scratch, is_whole).await
     }
 
     /// Like `load`, for exactly these volumes, except those whose lists are damaged.
-    pub(crate) async fn of_volumes(archive: &Archive, ids: &BTreeSet<String>, scratch: &Path) -> Result<Self, Error> {
+    pub(crate) async fn of_volumes(
+        archive: &Archive,
+        ids: &BTreeSet<String>,
+        scratch: &Path,
+    ) -> Result<Self, Error> {
         Self::build(archive, Vec::from_iter(ids.clone()), scratch, |_| true).await
     }
 
-    async fn build(archive: &Archive, ids: Vec<String>, scratch: &Path, is_usable: impl Fn(&Volume) -> bool) -> Result<Self, Error> {
+    async fn build(
+        archive: &Archive,
+        ids: Vec<String>,
+        scratch: &Path,
+        is_usable: impl Fn(&Volume) -> bool,
+    ) -> Result<Self, Error> {
         let path = scratch.join(format!("items-{:016x}", random::u64()));
         let stored = Self(Arc::new(blocking(move || Index::create(path)).await??));
         let load = |id: String| async move { Volume::load(archive, &id).await };

@@ -55,8 +55,8 @@ async fn read_page(site: &Site, present_ms: u64, request: PointsRequest) -> Resu
         let (inventory, checks) = match inventories.entry(archive.history_ms) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
- new.insert((Inventory::take(archive).await?, archive.checks().await?))
-}
+                new.insert((Inventory::take(archive).await?, archive.checks().await?))
+            }
         };
         list.points.push(PointSummary {
             number,

@@ -107,7 +107,12 @@ impl<'a> VersionReader<'a> {
             let encryption = version.headers.encryption.as_deref();
             let mut key = None;
             if let Some(encryption) = encryption {
-                match self.drill.keys.open_saved(encryption, &self.cluster_keys).await {
+                match self
+                    .drill
+                    .keys
+                    .open_saved(encryption, &self.cluster_keys)
+                    .await
+                {
                     Ok(opened) => key = Some(BodyKey::new(&opened)),
                     Err(KeyError::NoCustomerKey | KeyError::Unavailable(_)) => {}
                     Err(error) => {

@@ -102,15 +102,21 @@ async fn compare(
         path: &plan.from_path,
         directory: &directory,
     };
-    Ok(match store.grants.new_readers(before, after, trusted_owner).await? {
-        NewReaders::Everybody => Some("everybody".to_owned()),
-        NewReaders::People(people) => {
-            let named = people.iter().take(NAMED_MAX);
-            let mut names: Vec<_> = named.map(ToString::to_string).collect();
-            if people.len() > NAMED_MAX {
-                names.push(format!("{} more", people.len() - NAMED_MAX));
+    Ok(
+        match store
+            .grants
+            .new_readers(before, after, trusted_owner)
+            .await?
+        {
+            NewReaders::Everybody => Some("everybody".to_owned()),
+            NewReaders::People(people) => {
+                let named = people.iter().take(NAMED_MAX);
+                let mut names: Vec<_> = named.map(ToString::to_string).collect();
+                if people.len() > NAMED_MAX {
+                    names.push(format!("{} more", people.len() - NAMED_MAX));
+                }
+                (!names.is_empty()).then(|| listed(&names))
             }
-            (!names.is_empty()).then(|| listed(&names))
-        }
-    })
+        },
+    )
 }

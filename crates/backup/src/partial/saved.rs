@@ -168,7 +168,10 @@ impl SavedPoint {
     }
 
     /// Returns the users and roles at the time of the point.
-    pub(super) async fn directory(&self, identities: &IdentityService) -> Result<Directory, ChangeError> {
+    pub(super) async fn directory(
+        &self,
+        identities: &IdentityService,
+    ) -> Result<Directory, ChangeError> {
         let accounts = self.accounts().await?;
         Ok(identities.directory_of(accounts, self.identity_records().await?))
     }

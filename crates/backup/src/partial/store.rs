@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use cairn_access_admin::grants::Grants;
 use cairn_admin_api::ChangeError;
-use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_cluster_client::QueryError;
+use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_engine::Engine;
 use cairn_identity::IdentityService;
 use cairn_runtime::SharedClock;

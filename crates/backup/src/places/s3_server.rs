@@ -213,7 +213,11 @@ impl Contents {
         let entries = self.objects.keys().filter_map(|key| {
             let len = self.current(key)?.len();
             let name = key.strip_prefix(prefix)?;
-            let class = if self.archived.contains_key(key) { "GLACIER" } else { "STANDARD" };
+            let class = if self.archived.contains_key(key) {
+                "GLACIER"
+            } else {
+                "STANDARD"
+            };
             let fields = format!("<Size>{len}</Size><StorageClass>{class}</StorageClass>");
             Some(match name.split_once('/').filter(|_| is_delimited) {
                 Some((folder, _)) => (format!("{folder}/"), folder_entry(prefix, folder)),

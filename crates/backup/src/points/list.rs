@@ -119,7 +119,12 @@ impl Histories {
                 let (time_ms, mut contents) = match history.archive.point(number).await {
                     Ok(mut point) => {
                         // The list must also work with a place that fails in part.
-                        if history.archive.confirm_point_lock(&mut point).await.is_err() {
+                        if history
+                            .archive
+                            .confirm_point_lock(&mut point)
+                            .await
+                            .is_err()
+                        {
                             point.lock.until_ms = None;
                         }
                         (point.time_ms, contents(point, &inventory, &mut sizes).await)

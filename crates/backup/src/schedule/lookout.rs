@@ -335,7 +335,10 @@ impl Lookout {
         let newest = numbers.last().copied();
         let now = self.site.clock.monotonic();
         let kept = &mut memory.kept;
-        if kept.update(archive, &numbers, self.verify_period, now).await? {
+        if kept
+            .update(archive, &numbers, self.verify_period, now)
+            .await?
+        {
             memory.compared = None;
         }
         if let Some(expected) = expected.filter(|expected| Some(*expected) > newest) {
@@ -394,8 +397,13 @@ impl Lookout {
             backup.compared_ms = memory.compared_ms.or(backup.compared_ms);
             backup.is_quiet = is_quiet;
             backup.is_unreachable = is_unreachable;
-            backup.is_key_refused =
-                matches!(memory.verdict, Verdict::Unreachable { is_key_refused: true, .. });
+            backup.is_key_refused = matches!(
+                memory.verdict,
+                Verdict::Unreachable {
+                    is_key_refused: true,
+                    ..
+                }
+            );
             backup.mark_error = self.places.backup_mark_failure();
             backup.defect = defect.cloned();
             backup.open_imports = Vec::from_iter(memory.present.open_imports.clone());

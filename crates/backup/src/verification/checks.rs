@@ -167,7 +167,9 @@ mod tests {
         let mut due = point.volumes.clone();
         due.retain(|id| checks.is_due(id, rotation.unwrap(), now_ms));
         let count = due.len();
-        checks.read_ms.extend(due.into_iter().map(|id| (id, now_ms)));
+        checks
+            .read_ms
+            .extend(due.into_iter().map(|id| (id, now_ms)));
         count
     }
 

@@ -156,7 +156,10 @@ impl KeptPoints {
 
     /// Whether adding the points after the last known one would give a wrong result.
     async fn is_outdated(&self, archive: &Archive, numbers: &BTreeSet<u64>) -> Result<bool, Error> {
-        let is_prefix = numbers.iter().zip(self.points.keys()).all(|(stored, known)| stored == known);
+        let is_prefix = numbers
+            .iter()
+            .zip(self.points.keys())
+            .all(|(stored, known)| stored == known);
         if !is_prefix || self.ring != archive.key_ids() {
             return Ok(true);
         }

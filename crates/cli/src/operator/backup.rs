@@ -187,7 +187,9 @@ pub(super) fn time_left(time_left_ms: Option<u64>) -> String {
 /// Describes the bytes that the checks read, and the age of their results.
 fn read_back_text(read_back: &ReadBack, now_ms: u64) -> String {
     let size = Size(read_back.len_bytes);
-    let checked = read_back.points.saturating_sub(read_back.points_without_key);
+    let checked = read_back
+        .points
+        .saturating_sub(read_back.points_without_key);
     let points = counted(checked, "point");
     let mut parts = vec![match read_back.period_ms {
         Some(period_ms) => format!(

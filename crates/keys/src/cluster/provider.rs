@@ -88,7 +88,11 @@ impl ClusterKeys {
     }
 
     /// Opens a version of a key, whether or not the key is enabled.
-    pub(crate) fn material_of(&self, key: &ClusterKey, version: u32) -> Result<WrappingKey, KeyError> {
+    pub(crate) fn material_of(
+        &self,
+        key: &ClusterKey,
+        version: u32,
+    ) -> Result<WrappingKey, KeyError> {
         let stored = version
             .checked_sub(1)
             .and_then(|index| key.versions.get(index as usize));

@@ -43,7 +43,8 @@ impl DraftReader {
     /// When there is no such group, the rows cannot be read, or the query is refused.
     pub fn query(&self, group: GroupId, query: &Query) -> io::Result<View> {
         let tables = self.groups.get(usize::from(group.get()));
-        let tables = tables.ok_or_else(|| io::Error::other(format!("there is no group {group}")))?;
+        let tables =
+            tables.ok_or_else(|| io::Error::other(format!("there is no group {group}")))?;
         let result = cairn_catalog::query(&tables.latest(), group, query);
         result.map_err(io::Error::other)?.map_err(io::Error::other)
     }

@@ -18,7 +18,10 @@ use crate::partial::failure::Failure;
 
 impl Copier<'_> {
     /// Reads all blobs of some bodies from the disks, and returns those that cannot be read to their end.
-    pub(super) async fn lost_blobs(&self, bodies: &[PartContent]) -> Result<BTreeSet<BlobId>, Failure> {
+    pub(super) async fn lost_blobs(
+        &self,
+        bodies: &[PartContent],
+    ) -> Result<BTreeSet<BlobId>, Failure> {
         let mut lost = BTreeSet::new();
         for body in bodies {
             for extent in extents(&body.content) {
@@ -47,7 +50,9 @@ impl Copier<'_> {
     ) -> Result<bool, Failure> {
         let tier = &archive.copy.tier;
         let unknown = |reason: &str| {
-            Failure::Skip(format!("it is in the cold tier {tier}, which cannot be read: {reason}"))
+            Failure::Skip(format!(
+                "it is in the cold tier {tier}, which cannot be read: {reason}"
+            ))
         };
         let bucket = self.destination.store.tiers.get(tier);
         let bucket = bucket.ok_or_else(|| unknown("the tier is not configured"))?;

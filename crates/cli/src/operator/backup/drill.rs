@@ -101,12 +101,17 @@ fn text(report: &DrillReport) -> String {
         lines.push(format!("defect      {defect}"));
     }
     lines.extend(report.failures.iter().map(failure_line));
-    let unnamed = report.unreadable.saturating_sub(report.failures.len() as u64);
+    let unnamed = report
+        .unreadable
+        .saturating_sub(report.failures.len() as u64);
     if unnamed > 0 {
         lines.push(format!("unreadable  {unnamed} more"));
     }
     lines.push(verdict(report).to_owned());
-    lines.iter().map(|line| printable::line(line) + "\n").collect()
+    lines
+        .iter()
+        .map(|line| printable::line(line) + "\n")
+        .collect()
 }
 
 fn failure_line(failure: &DrillFailure) -> String {

@@ -106,7 +106,8 @@ fn check_mark(backup: &FullBackup) -> Option<Finding> {
         "the file `mark` at {place} cannot be replaced, so a clone of this store would go unnoticed: {}",
         backup.mark_error.as_ref()?
     );
-    let cure = "if the bucket has versioning, give it a lifecycle rule that expires noncurrent versions";
+    let cure =
+        "if the bucket has versioning, give it a lifecycle rule that expires noncurrent versions";
     let finding = FindingKind::BackupFailing.about(Subject::Place(place.clone()), cause);
     Some(finding.cure(cure))
 }

@@ -1,7 +1,9 @@
 //! State of the metadata's backup, combined from the views of the metadata nodes.
 
 use cairn_admin_api::json;
-use cairn_admin_api::status::{BackupActivity, BackupGap, BackupSummary, Finding, FindingKind, ReadBack};
+use cairn_admin_api::status::{
+    BackupActivity, BackupGap, BackupSummary, Finding, FindingKind, ReadBack,
+};
 use cairn_admin_api::units::{Size, span};
 use cairn_cluster_client::meta::MetaBackup;
 use cairn_types::word::Extensible;
@@ -181,7 +183,11 @@ impl Backup {
 
     /// Whether the backup can restore the metadata, and nothing but its lock, its retention or its older points is wrong.
     pub fn is_sound(&self) -> bool {
-        let harmless = [FindingKind::BackupDamaged, FindingKind::BackupLock, FindingKind::BackupRetention];
+        let harmless = [
+            FindingKind::BackupDamaged,
+            FindingKind::BackupLock,
+            FindingKind::BackupRetention,
+        ];
         let mut findings = self.findings.iter();
         self.restorable_ms.is_some() && findings.all(|finding| finding.is_among(&harmless))
     }

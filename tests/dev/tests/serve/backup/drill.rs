@@ -22,7 +22,10 @@ fn drill_reads_all_kinds_of_objects_or_a_share_and_leaves_no_trace() {
     let options = options.env("CAIRN_BACKUP_VERIFY_PERIOD", "0");
     let server = Server::start(&options.clone().env("CAIRN_ENCRYPTION_ENABLED", "false"));
     run(&server, "bucket create old --versioning", 0);
-    for key in FORMS.map(|form| SHAPES.map(|shape| format!("{form}/{shape}"))).as_flattened() {
+    for key in FORMS
+        .map(|form| SHAPES.map(|shape| format!("{form}/{shape}")))
+        .as_flattened()
+    {
         write_object(&server.root(), key);
     }
     let deletion = Request::key("DELETE", "old", "plain/blob");
@@ -40,11 +43,21 @@ fn drill_reads_all_kinds_of_objects_or_a_share_and_leaves_no_trace() {
     let counts = |report: &Value| ["versions", "read"].map(|name| report[name].as_u64().unwrap());
     assert_eq!([counts(&whole), counts(&share)], [[16, 16], [16, 4]]);
     assert_eq!(whole["undecrypted"], 4, "{whole}");
-    assert!(counts(&newest)[1] > 16 && newest["read"] == newest["versions"], "{newest}");
+    assert!(
+        counts(&newest)[1] > 16 && newest["read"] == newest["versions"],
+        "{newest}"
+    );
     assert!(contents(&place) == before);
     let left = files(&options.disks[0]);
-    assert!(!left.iter().any(|file| file.to_string_lossy().contains("backup-drill")));
-    assert_eq!(server.admin(&["backup", "drill", "7"]).status.code(), Some(1));
+    assert!(
+        !left
+            .iter()
+            .any(|file| file.to_string_lossy().contains("backup-drill"))
+    );
+    assert_eq!(
+        server.admin(&["backup", "drill", "7"]).status.code(),
+        Some(1)
+    );
 }
 
 #[test]
@@ -72,7 +85,10 @@ fn damage_that_only_an_older_point_has_is_found_by_a_drill_and_by_the_checks() {
         let damaged = status["full_backup"]["read_back"]["damaged_points"].clone();
         assert!(damaged.as_array().unwrap().contains(&point), "{damaged}");
         let points = run(&server, "backup list", 0)["points"].take();
-        assert!(points[0]["defects"][0].is_null() && points[1]["defects"][0].is_string(), "{points}");
+        assert!(
+            points[0]["defects"][0].is_null() && points[1]["defects"][0].is_string(),
+            "{points}"
+        );
         run(&server, "backup", 0);
         run(&server, "backup drill", 0);
     }

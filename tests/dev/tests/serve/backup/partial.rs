@@ -407,7 +407,10 @@ fn archived_object_is_unchanged_only_while_its_tier_has_it() {
     fs::write(&secret, SECRET_KEY).unwrap();
     let options = options
         .env("CAIRN_TIERS_COLD_URL", "s3://archive")
-        .env("CAIRN_TIERS_COLD_ENDPOINT", &format!("http://{}", tier.options().s3))
+        .env(
+            "CAIRN_TIERS_COLD_ENDPOINT",
+            &format!("http://{}", tier.options().s3),
+        )
         .env("CAIRN_TIERS_COLD_ACCESS_KEY", ACCESS_KEY)
         .env("CAIRN_TIERS_COLD_SECRET_KEY_FILE", secret.to_str().unwrap())
         .env("CAIRN_LIFECYCLE_DAY", "1s")
@@ -421,7 +424,8 @@ fn archived_object_is_unchanged_only_while_its_tier_has_it() {
     configure(&root, "files", "lifecycle", TRANSITION);
     let is_archived = || root.send(object("GET", "files", "scan")).status == 403;
     assert!(wait::until(Duration::from_mins(1), is_archived));
-    root.send(Request::new("DELETE", "/files").query("lifecycle", "")).ok();
+    root.send(Request::new("DELETE", "/files").query("lifecycle", ""))
+        .ok();
     run(&server, "backup now --wait", 0);
     let from_before = format!("backup restore files --point {point}");
     assert_eq!(counts(&run(&server, &from_before, 0)), [0, 0, 0, 1, 0, 0]);
@@ -430,10 +434,18 @@ fn archived_object_is_unchanged_only_while_its_tier_has_it() {
     let listing = tier.root().send(Request::new("GET", "/archive"));
     let copies = xml::texts(&listing.body, "Key");
     let copy = copies.iter().find(|key| !key.starts_with("mark")).unwrap();
-    let len = tier.root().send(Request::key("GET", "archive", copy)).body.len();
-    tier.root().send(Request::key("PUT", "archive", copy).body(vec![0; len])).ok();
+    let len = tier
+        .root()
+        .send(Request::key("GET", "archive", copy))
+        .body
+        .len();
+    tier.root()
+        .send(Request::key("PUT", "archive", copy).body(vec![0; len]))
+        .ok();
     assert_eq!(counts(&run(&server, &from_before, 2)), [0, 0, 0, 0, 0, 1]);
-    tier.root().send(Request::key("DELETE", "archive", copy)).ok();
+    tier.root()
+        .send(Request::key("DELETE", "archive", copy))
+        .ok();
     let report = run(&server, "backup restore files --overwrite", 2).to_string();
     assert!(report.contains("its cold tier has lost it"), "{report}");
 

@@ -17,8 +17,11 @@ fn bucket_whose_name_a_user_of_the_default_account_has_taken_gets_no_files() {
     let salaries = |method| Request::key(method, "payroll", "salaries");
     acme.send(salaries("PUT").body("secret")).ok();
     let mallory = server.root().create_user("mallory");
-    let rights = ["s3:CreateBucket", "s3:PutBucketPolicy"].map(|action| statement("Allow", action, "*"));
-    server.root().put_policy("User", "mallory", &document(&rights));
+    let rights =
+        ["s3:CreateBucket", "s3:PutBucketPolicy"].map(|action| statement("Allow", action, "*"));
+    server
+        .root()
+        .put_policy("User", "mallory", &document(&rights));
     run(&server, "backup now --wait", 0);
     acme.send(salaries("DELETE")).ok();
     acme.send(Request::new("DELETE", "/payroll")).ok();
@@ -32,7 +35,10 @@ fn bucket_whose_name_a_user_of_the_default_account_has_taken_gets_no_files() {
     assert_eq!(server.root().send(salaries("GET")).status, 404);
 
     let notes = run(&server, "backup restore payroll --allow-new-readers", 0)["notes"].to_string();
-    assert!(notes.contains("created after the backup") && notes.contains("for everybody"), "{notes}");
+    assert!(
+        notes.contains("created after the backup") && notes.contains("for everybody"),
+        "{notes}"
+    );
     server.root().send(salaries("GET")).ok();
 }
 
@@ -49,10 +55,18 @@ fn only_readers_who_were_none_in_the_point_stop_a_restore() {
     run(&server, "grant alice files/team", 0);
     run(&server, "backup now --wait", 0);
 
-    for harmless in ["files", "files --to copy", "files/team --to files/private/old"] {
+    for harmless in [
+        "files",
+        "files --to copy",
+        "files/team --to files/private/old",
+    ] {
         run(&server, &format!("backup restore {harmless}"), 0);
     }
-    assert_refused(&server, "files/private --to files/public/old", "for everybody,");
+    assert_refused(
+        &server,
+        "files/private --to files/public/old",
+        "for everybody,",
+    );
     assert_refused(&server, "files/private/a --to files/team/b", "for alice,");
     run(&server, "grant alice copy/private", 0);
     assert_refused(&server, "files --to copy", "for alice,");
