@@ -215,8 +215,10 @@ impl Drill {
                 versions.retain(|listed| listed.object.is_some());
                 report.versions += versions.len() as u64;
                 versions.retain(|_| sample.takes_next());
-                let reads = versions.iter().map(|listed| reader.read(&bucket, listed));
-                let reads: Vec<_> = reads.collect();
+                let reads: Vec<_> = versions
+                    .iter()
+                    .map(|listed| reader.read(&bucket, listed))
+                    .collect();
                 let mut outcomes = stream::iter(reads).buffered(PARALLEL_VERSIONS);
                 for listed in &versions {
                     if let Some(outcome) = outcomes.next().await {

@@ -163,19 +163,24 @@ impl Text for Backup {
             }
             None => {}
         }
-        for gap in &self.not_covered {
-            writeln!(f, "not covered {}", gap.message)?;
+        write_shortcomings(self, f)
+    }
+}
+
+/// Writes the parts that no backup covers, the findings, and the failure of the last request.
+fn write_shortcomings(backup: &Backup, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    for gap in &backup.not_covered {
+        writeln!(f, "not covered {}", gap.message)?;
+    }
+    let messages = backup.findings.iter().map(|finding| &finding.message);
+    for message in messages.clone() {
+        writeln!(f, "{message}")?;
+    }
+    match &backup.request_error {
+        Some(error) if !messages.clone().any(|message| message.contains(error)) => {
+            writeln!(f, "the last request has failed: {error}")
         }
-        let messages = self.findings.iter().map(|finding| &finding.message);
-        for message in messages.clone() {
-            writeln!(f, "{message}")?;
-        }
-        match &self.request_error {
-            Some(error) if !messages.clone().any(|message| message.contains(error)) => {
-                writeln!(f, "the last request has failed: {error}")
-            }
-            _ => Ok(()),
-        }
+        _ => Ok(()),
     }
 }
 

@@ -36,8 +36,9 @@ const KMS_BY_DEFAULT: &str = "<ServerSideEncryptionConfiguration><Rule><ApplySer
 const LIFECYCLE: &str = "<LifecycleConfiguration><Rule><ID>old</ID><Filter/><Status>Enabled</Status>\
     <Expiration><Days>9</Days></Expiration></Rule></LifecycleConfiguration>";
 
-const TRANSITION: &str = "<LifecycleConfiguration><Rule><ID>cold</ID><Filter/><Status>Enabled</Status>\
-    <Transition><Days>1</Days><StorageClass>GLACIER</StorageClass></Transition></Rule></LifecycleConfiguration>";
+const TRANSITION: &str = "<LifecycleConfiguration><Rule><ID>cold</ID><Status>Enabled</Status>\
+    <Filter><ObjectSizeLessThan>1000</ObjectSizeLessThan></Filter>\
+    <Transition><Days>0</Days><StorageClass>GLACIER</StorageClass></Transition></Rule></LifecycleConfiguration>";
 
 #[test]
 fn objects_come_back_whole_and_readable_under_another_name() {
