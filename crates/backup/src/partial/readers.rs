@@ -110,8 +110,8 @@ async fn compare(
         {
             NewReaders::Everybody => Some("everybody".to_owned()),
             NewReaders::People(people) => {
-                let named = people.iter().take(NAMED_MAX);
-                let mut names: Vec<_> = named.map(ToString::to_string).collect();
+                let first = people.iter().take(NAMED_MAX);
+                let mut names: Vec<_> = first.map(ToString::to_string).collect();
                 if people.len() > NAMED_MAX {
                     names.push(format!("{} more", people.len() - NAMED_MAX));
                 }
