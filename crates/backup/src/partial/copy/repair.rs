@@ -49,7 +49,7 @@ impl Copier<'_> {
         };
         if let Some(archive) = &present.archive {
             // Downloads from a tier cost money, and are of use only if the point could replace the copy.
-            let has_bytes = saved.archive.as_ref().is_none_or(Archive::is_restored);
+            let has_bytes = saved.archive.as_deref().is_none_or(Archive::is_restored);
             if !Box::pin(self.is_in_tier(&present, archive, has_bytes)).await? {
                 return has_bytes
                     .then_some(Condition::Lost)
