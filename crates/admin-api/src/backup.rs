@@ -1,6 +1,7 @@
 //! Requests that any process sends to the backup of everything. `cairn_backup` serves them beside the root group's
 //! leader, because only metadata nodes can reach the backup's place.
 
+mod drill;
 mod points;
 mod pruning;
 
@@ -8,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::partial_restore::{ListRequest, StepRequest};
 
+pub use drill::{DRILL_PATH, DrillFailure, DrillPlan, DrillReport, DrillRequest, DrillStep};
 pub use points::{POINTS_PATH, PointList, PointSummary, PointsRequest};
 pub use pruning::{
     PRUNE_PATH, PruneOrder, PruneRequest, PruneReview, PrunedPoint, REVIEW_PRUNING_PATH,
@@ -35,6 +37,8 @@ pub enum BackupCall {
     ReviewPruning(PruneRequest),
     /// Stores an order to delete points. Returns `()`.
     Prune(PruneOrder),
+    /// Returns a [`DrillStep`].
+    Drill(DrillRequest),
     /// Returns a [`crate::partial_restore::Listing`].
     Browse(ListRequest),
     /// Returns a [`crate::partial_restore::Step`].

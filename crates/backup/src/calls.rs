@@ -22,6 +22,9 @@ pub(crate) async fn serve(schedule: &Schedule, call: BackupCall) -> Bytes {
         BackupCall::Request { verifies } => encode(&schedule.request(verifies).await),
         BackupCall::Browse(request) => encode(&schedule.partial.list(site, request).await),
         BackupCall::RestoreStep(request) => encode(&schedule.partial.step(site, *request).await),
+        BackupCall::Drill(request) => {
+            encode(&schedule.drills.step(site, &schedule.lookout, request).await)
+        }
         BackupCall::Points(request) => encode(&points::list(site, request).await),
         BackupCall::ReviewPruning(request) => encode(&pruning::review(schedule, request).await),
         BackupCall::Prune(order) => encode(&pruning::order(schedule, order).await),

@@ -16,8 +16,10 @@
 //! - `service` adds the backup's state to a metadata node's status, and passes requests to `calls`.
 //! - `calls` serves the admin API's requests about the backup, on the leader of the root group.
 //! - `partial` lists the contents of a point, and restores a part of it into the running store.
+//! - `drill` restores a point into a temporary directory, and reads its objects.
+//! - `jobs` runs the long work of those two in the background.
 //! - `retention` decides how long points stay, and deletes them with the files that only they need.
-//! - `verification` reads the newest point back, a share each day or all of it on request.
+//! - `verification` reads all points back in daily shares, and the newest one on request.
 //! - `histories` keeps a store and its copies from overwriting each other in a shared backup or
 //!   cold tier.
 //! - `restore` does the work of `cairn restore`, `cairn admin restore-metadata` and
@@ -26,8 +28,10 @@
 
 mod archive;
 mod calls;
+mod drill;
 mod error;
 pub mod histories;
+mod jobs;
 pub mod metadata;
 mod partial;
 pub mod places;

@@ -16,7 +16,7 @@ mod lookout;
 mod parts;
 mod progress;
 mod run;
-mod scratch;
+pub(crate) mod scratch;
 mod site;
 #[cfg(test)]
 mod tests;
@@ -31,6 +31,7 @@ use cairn_runtime::{Backoff, Mutex, Tasks, millis, polling};
 use cairn_types::namespace::BLOB_LEASE_VERSION;
 
 pub use crate::archive::point::KeptPeriods;
+use crate::drill::Drills;
 use crate::histories::SharedPlaces;
 use crate::partial::PartialRestores;
 pub use crate::retention::Retention;
@@ -62,6 +63,7 @@ pub(crate) struct Schedule {
     pub(crate) site: Arc<Site>,
     pub(crate) lookout: Lookout,
     pub(crate) partial: PartialRestores,
+    pub(crate) drills: Drills,
     pub(crate) tasks: Tasks,
     /// Reason why this node could not continue the backup as the leader.
     pub(crate) fault: Mutex<Option<String>>,
@@ -83,6 +85,7 @@ impl Schedule {
         let tasks = parts.tasks.clone();
         let may_delete = Arc::clone(&parts.may_delete);
         let partial = PartialRestores::new(&parts);
+        let drills = Drills::new(&parts);
         let site = Arc::new(Site::new(places.backup()?, settings, parts));
         let writer = Arc::downgrade(&site);
         places.fence_backup(Box::new(move || {
@@ -95,10 +98,11 @@ impl Schedule {
             })
         }));
         Some(Self {
-            lookout: Lookout::new(Arc::clone(&site), places.backup_directory()),
+            lookout: Lookout::new(Arc::clone(&site), places, settings.verify_period),
             agenda: Agenda::new(Arc::clone(&site)),
             site,
             partial,
+            drills,
             tasks,
             fault: Mutex::default(),
             places: places.clone(),
@@ -120,6 +124,7 @@ impl Schedule {
 
     /// Leads and follows in turn, forever.
     async fn take_turns(&self) {
+        scratch::remove_drills(&self.site).await;
         loop {
             self.site.stand_down();
             scratch::remove_all(&self.site.local).await;
@@ -312,7 +317,6 @@ impl Schedule {
         Verification {
             site: &self.site,
             lookout: &self.lookout,
-            period: self.settings.verify_period,
         }
     }
 }

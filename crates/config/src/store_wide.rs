@@ -564,7 +564,12 @@ mod tests {
     #[test]
     fn url_keeps_its_place_and_takes_the_stored_retention() {
         let config = load("[backup]\nurl = '/old'", &[]).unwrap();
-        let values = parsed(&[("backup.destination", "/new"), (RETENTION, "9d"), (KEEP, "weekly:4"), ("backup.capacity_bytes", "1KiB")]);
+        let values = parsed(&[
+            ("backup.destination", "/new"),
+            (RETENTION, "9d"),
+            (KEEP, "weekly:4"),
+            ("backup.capacity_bytes", "1KiB"),
+        ]);
         let backup = config.with_area(Area::Backup, &values).unwrap().backup;
         assert_eq!((backup.keep.weekly, backup.capacity_bytes), (4, 1024));
         assert_eq!(backup.place(), "/old");

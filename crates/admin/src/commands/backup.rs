@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::backup::{
-    BackupCall, PointList, PointsRequest, PruneOrder, PruneRequest, PruneReview,
+    BackupCall, DrillRequest, DrillStep, PointList, PointsRequest, PruneOrder, PruneRequest,
+    PruneReview,
 };
-use cairn_admin_api::status::{FindingKind, FullBackup};
+use cairn_admin_api::status::{BackupGapKind, FindingKind, FullBackup};
 use cairn_status::inspect::backup::history::{NO_BACKUP_WHILE_QUIET, follows_from_quiet};
 use cairn_status::inspect::backup::metadata::{Backup, NO_BACKUP, writer};
 use cairn_status::inspect::backup::{everything, gaps, views};
@@ -103,7 +104,11 @@ fn describe(manager: &ClusterManager, metadata: &MetadataReport) -> Backup {
     let full = views::combine(metadata);
     let not_covered = gaps::find(&manager.topology.current(), metadata, full.as_ref());
     let backup = match full {
-        Some(full) => of_everything(manager, metadata, full),
+        Some(full) => {
+            let mut kinds = not_covered.iter().map(|gap| gap.kind.known());
+            let has_tiers = kinds.any(|kind| kind == Some(BackupGapKind::ColdTiers));
+            of_everything(manager, metadata, full, has_tiers)
+        }
         None => with_scope(manager, Backup::of(metadata)),
     };
     Backup {
@@ -124,7 +129,12 @@ fn with_scope(manager: &ClusterManager, mut backup: Backup) -> Backup {
     backup
 }
 
-fn of_everything(manager: &ClusterManager, metadata: &MetadataReport, full: FullBackup) -> Backup {
+fn of_everything(
+    manager: &ClusterManager,
+    metadata: &MetadataReport,
+    full: FullBackup,
+    has_tiers: bool,
+) -> Backup {
     let now_ms = manager.meta.clock().now().as_millis();
     let is_requested = full.is_requested();
     let mut findings = views::check(metadata);
@@ -133,6 +143,7 @@ fn of_everything(manager: &ClusterManager, metadata: &MetadataReport, full: Full
     findings.extend(everything::check_state(&full, now_ms));
     let scope = match (full.restorable_ms, full.lack()) {
         (None, _) => String::new(),
+        (Some(_), None) if has_tiers => ", with all objects outside cold tiers".to_owned(),
         (Some(_), None) => ", with all objects".to_owned(),
         (Some(_), Some(lack)) => format!(", without {lack}"),
     };
@@ -156,6 +167,7 @@ fn of_everything(manager: &ClusterManager, metadata: &MetadataReport, full: Full
         snapshot_ms: full.restorable_ms,
         snapshot_bytes: full.len_bytes,
         verified_ms: full.verified_ms,
+        read_back: full.read_back,
         activity: full.activity,
         activity_bytes: full.activity_bytes,
         activity_total_bytes: full.activity_total_bytes,
@@ -241,6 +253,12 @@ async fn request_snapshot(
         .request_backup(node.id, body.is_verify_only)
         .await;
     requested.map_err(|error| ChangeError::Unavailable(error.to_string()))
+}
+
+/// Plans, starts or follows a drill.
+pub(crate) async fn drill(admin: &Admin, request: DrillRequest) -> Result<DrillStep, ChangeError> {
+    let call = BackupCall::Drill(request);
+    repeat_during_election(admin, || admin.manager.call_backup(&call)).await
 }
 
 /// Returns a page of points, and compares their files with the place.

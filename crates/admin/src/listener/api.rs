@@ -248,6 +248,7 @@ endpoints! {
         BackupPoints = POINTS_PATH => backup::points(admin, read(body)?),
         ReviewPruning = REVIEW_PRUNING_PATH => backup::review_pruning(admin, read(body)?),
         Prune = PRUNE_PATH => backup::prune(admin, read(body)?),
+        DrillBackup = cairn_admin_api::backup::DRILL_PATH => backup::drill(admin, read(body)?),
         BrowseBackup = cairn_admin_api::partial_restore::LIST_PATH => partial_restore::list(admin, read(body)?),
         RestoreFromBackup = cairn_admin_api::partial_restore::STEP_PATH => partial_restore::step(admin, read(body)?),
         SwitchCollector = orphan_collector::SWITCH_PATH => orphan_collector::switch(admin, read(body)?),

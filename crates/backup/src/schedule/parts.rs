@@ -1,13 +1,15 @@
 //! Settings and clients with which a process starts the schedule.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_cluster_client::ShardClient;
+use cairn_access_admin::grants::Grants;
 use cairn_crypto::KeyRing;
 use cairn_identity::IdentityService;
 use cairn_master_key::KeyGuard;
 use cairn_runtime::{Metrics, Tasks};
+use cairn_s3_client::Bucket;
 use futures::future::BoxFuture;
 
 use super::LocalMetadata;
@@ -26,7 +28,7 @@ pub struct ScheduleSettings {
     pub retention: Retention,
     /// Size that the backups may reach; `None` if it is unknown.
     pub capacity_bytes: Option<u64>,
-    /// Time within which each file of the newest point is read back; 0 for only on request.
+    /// Time within which each file of all points is read back; 0 for only on request.
     pub verify_period: Duration,
     /// Whether `backup.url` names the place. That name begins no locks, leaves the gauges `cairn_backup_…` to the
     /// metadata's backup, and keeps showing the last requested check after later points.
@@ -45,8 +47,10 @@ pub struct ScheduleParts {
     pub key_guard: KeyGuard,
     /// Users and encryption keys of the store, for restores into it.
     pub identities: IdentityService,
-    /// Client of the disks, with which such restores find lost blobs.
-    pub shards: ShardClient,
+    /// Rules of access, with which such restores find out who gets the files.
+    pub grants: Grants,
+    /// Cold tiers by name, in which such restores look for archived objects.
+    pub tiers: BTreeMap<String, Bucket>,
     /// Check that precedes each deletion of old points.
     pub may_delete: DeletionCheck,
     /// Registry for the backup's counters and gauges.

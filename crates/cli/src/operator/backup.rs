@@ -2,6 +2,7 @@
 //! restores files.
 
 mod browse;
+mod drill;
 mod points;
 mod pruning;
 mod restore;
@@ -11,8 +12,8 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use cairn_admin::backup::{BackupRequest, REQUEST_PATH, STATUS_PATH};
-use cairn_admin_api::status::BackupActivity;
-use cairn_admin_api::units::{Seconds, Size, Time, span};
+use cairn_admin_api::status::{BackupActivity, ReadBack};
+use cairn_admin_api::units::{Seconds, Size, Time, counted, span};
 use cairn_status::inspect::backup::metadata::{Backup, NO_BACKUP};
 use clap::{Args, Subcommand};
 
@@ -47,10 +48,15 @@ enum BackupCommand {
     /// and `backup.verify_period` decides whether it is read back. Otherwise it takes a snapshot of the metadata, and
     /// verifies it.
     Now(WaitArguments),
-    /// Test the backup by restoring it into a temporary directory.
+    /// Make a backup now, and read all of its files back.
     ///
-    /// The newest changes are backed up first. The test runs on the node that writes the backup.
+    /// Its metadata is restored into a temporary directory, on the node that writes the backup.
     Verify(WaitArguments),
+    /// Rehearse the restore of a point, and change nothing.
+    ///
+    /// The node that writes the backup restores the metadata into a temporary directory, reads and decrypts each object
+    /// from the backup, and removes the directory. Exits with 2 if something cannot be restored.
+    Drill(drill::DrillArguments),
     /// Delete points before they expire, and free their space.
     ///
     /// Shows them, and requires a confirmation. The newest point, the last good one and locked ones cannot be deleted.
@@ -69,6 +75,7 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
         Some(BackupCommand::Verify(wait)) => (wait, true),
         Some(BackupCommand::Browse(arguments)) => return browse::run(cli, arguments),
         Some(BackupCommand::Restore(arguments)) => return restore::run(cli, arguments),
+        Some(BackupCommand::Drill(arguments)) => return drill::run(cli, arguments),
         Some(BackupCommand::Forget(arguments)) => return pruning::forget(cli, arguments),
         Some(BackupCommand::Prune(arguments)) => return pruning::prune(cli, arguments),
         Some(BackupCommand::List) => return points::run(cli),
@@ -133,6 +140,9 @@ impl Text for Backup {
             writeln!(f, "snapshot    {taken}, {size}")?;
             writeln!(f, "verified    {}", age(self.verified_ms, "not yet"))?;
         }
+        if let Some(read_back) = &self.read_back {
+            writeln!(f, "read-back   {}", read_back_text(read_back, self.now_ms))?;
+        }
         write_retention(self, f)?;
         if self.is_of_everything && self.snapshot_ms.is_some() {
             writeln!(f, "locked      {}", lock_text(self))?;
@@ -140,7 +150,7 @@ impl Text for Backup {
         if self.mended_ms.is_some() {
             writeln!(
                 f,
-                "mended      {}, after damage was found: `cairn recover --list` shows the state of older backups",
+                "mended      {}, after damage was found: `cairn admin backup list` shows the state of older backups",
                 age(self.mended_ms, "")
             )?;
         }
@@ -164,19 +174,24 @@ impl Text for Backup {
             }
             None => {}
         }
-        for gap in &self.not_covered {
-            writeln!(f, "not covered {}", gap.message)?;
+        write_shortcomings(self, f)
+    }
+}
+
+/// Writes the parts that no backup covers, the findings, and the failure of the last request.
+fn write_shortcomings(backup: &Backup, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    for gap in &backup.not_covered {
+        writeln!(f, "not covered {}", gap.message)?;
+    }
+    let messages = backup.findings.iter().map(|finding| &finding.message);
+    for message in messages.clone() {
+        writeln!(f, "{message}")?;
+    }
+    match &backup.request_error {
+        Some(error) if !messages.clone().any(|message| message.contains(error)) => {
+            writeln!(f, "the last request has failed: {error}")
         }
-        let messages = self.findings.iter().map(|finding| &finding.message);
-        for message in messages.clone() {
-            writeln!(f, "{message}")?;
-        }
-        match &self.request_error {
-            Some(error) if !messages.clone().any(|message| message.contains(error)) => {
-                writeln!(f, "the last request has failed: {error}")
-            }
-            _ => Ok(()),
-        }
+        _ => Ok(()),
     }
 }
 
@@ -217,6 +232,34 @@ fn write_retention(backup: &Backup, f: &mut fmt::Formatter<'_>) -> fmt::Result {
 /// Returns the clause with the time left; empty if that is not known.
 pub(super) fn time_left(time_left_ms: Option<u64>) -> String {
     time_left_ms.map_or_else(String::new, |ms| format!(", about {} left", span(ms)))
+}
+
+/// Describes the bytes that the checks read, and the age of their results.
+fn read_back_text(read_back: &ReadBack, now_ms: u64) -> String {
+    let size = Size(read_back.len_bytes);
+    let checked = read_back
+        .points
+        .saturating_sub(read_back.points_without_key);
+    let points = counted(checked, "point");
+    let mut parts = vec![match read_back.period_ms {
+        Some(period_ms) => format!(
+            "{size} of {points} every {}, and new files at once",
+            Seconds(period_ms / 1000)
+        ),
+        None => format!("{size} of {points}, only on request"),
+    }];
+    parts.push(match read_back.verified_ms {
+        Some(time_ms) => format!(
+            "all read within the last {}",
+            Seconds(now_ms.saturating_sub(time_ms) / 1000)
+        ),
+        None => "not all read yet".to_owned(),
+    });
+    if read_back.points_without_key > 0 {
+        let others = counted(read_back.points_without_key, "point");
+        parts.push(format!("{others} under another master key not at all"));
+    }
+    parts.join("; ")
 }
 
 fn lock_text(backup: &Backup) -> String {

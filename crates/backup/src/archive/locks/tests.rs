@@ -248,7 +248,12 @@ async fn first_point_of_a_month_is_locked_with_its_files_for_as_long_as_it_stays
         setup.server.0.lock().now_ms = day * DAY_MS;
         let clock: SharedClock = ManualClock::new(Timestamp::from_millis(day * DAY_MS));
         let for_all = Duration::from_millis(retention.all_ms);
-        let archive = setup.archive.clone().locking(for_all, &clock).await.unwrap();
+        let archive = setup
+            .archive
+            .clone()
+            .locking(for_all, &clock)
+            .await
+            .unwrap();
         let mut point = draft(&archive, day * DAY_MS).await;
         point.lifetime_ms = retention.lifetime_ms(&archive, &point).await.unwrap();
         archive.commit(point).await.unwrap();
@@ -408,5 +413,32 @@ async fn bucket_without_object_lock_needs_no_further_permission() {
         let point = setup.back_up(101, None).await;
         assert_eq!(point.lock, super::Lock::default());
         assert_eq!(setup.lock_days(""), [0; 6]);
+    }
+}
+
+#[tokio::test]
+async fn locks_that_the_place_has_lost_are_not_claimed_and_the_next_backup_sets_them_again() {
+    for folder in ["/points/", "/volumes/"] {
+        let setup = Setup::new();
+        let first = setup.back_up(100, None).await;
+        let confirmed = async |number| {
+            let mut point = setup.archive.point(number).await.unwrap();
+            setup.archive.confirm_locks(&mut point).await.unwrap();
+            point.lock
+        };
+        assert_eq!(confirmed(first.number).await.until_ms, Some(110 * DAY_MS));
+        for (key, versions) in &mut setup.server.0.lock().objects {
+            if key.contains(folder) {
+                versions[0].locked_until_ms = 0;
+            }
+        }
+
+        let lock = confirmed(first.number).await;
+        assert_eq!(lock.until_ms, None, "{folder}");
+        assert!(lock.obstacle.unwrap().contains("lacks locks"));
+
+        let second = setup.back_up(101, Some(&first)).await;
+        let lock = confirmed(second.number).await;
+        assert_eq!((lock.until_ms, lock.obstacle), (Some(111 * DAY_MS), None));
     }
 }

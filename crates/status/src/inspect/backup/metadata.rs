@@ -2,7 +2,7 @@
 
 use cairn_admin_api::json;
 use cairn_admin_api::status::{
-    BackupActivity, BackupGap, BackupSpace, BackupSummary, Finding, FindingKind,
+    BackupActivity, BackupGap, BackupSpace, BackupSummary, Finding, FindingKind, ReadBack,
 };
 use cairn_admin_api::units::{Size, span};
 use cairn_cluster_client::meta::MetaBackup;
@@ -57,6 +57,9 @@ pub struct Backup {
     pub snapshot_bytes: u64,
     /// Time of the last successful trial restore of the newest snapshot.
     pub verified_ms: Option<u64>,
+    /// Checks of all points of the backup of everything.
+    #[serde(default)]
+    pub read_back: Option<ReadBack>,
     /// Work in progress.
     #[serde(default, with = "json")]
     pub activity: Option<Extensible<BackupActivity>>,
@@ -196,9 +199,10 @@ impl Backup {
         self.findings
     }
 
-    /// Whether the backup can restore the metadata, and only its lock, retention or space draw warnings.
+    /// Whether the backup can restore the metadata, and only its lock, retention, space or older points draw warnings.
     pub fn is_sound(&self) -> bool {
         let harmless = [
+            FindingKind::BackupDamaged,
             FindingKind::BackupLock,
             FindingKind::BackupRetention,
             FindingKind::BackupSpace,

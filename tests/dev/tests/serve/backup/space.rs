@@ -31,7 +31,9 @@ fn back_up_dump(server: &Server) -> u64 {
 /// Returns the numbers of the points in the output of a command, the oldest first.
 fn numbers(output: &Value) -> Vec<u64> {
     let points = output["points"].as_array().unwrap().iter();
-    let mut numbers: Vec<_> = points.filter_map(|point| point["number"].as_u64()).collect();
+    let mut numbers: Vec<_> = points
+        .filter_map(|point| point["number"].as_u64())
+        .collect();
     numbers.sort_unstable();
     numbers
 }
@@ -65,7 +67,9 @@ fn points_keep_their_retention_until_they_are_forgotten_or_shortened() {
 
     let stored_len = || -> u64 {
         let all = files(&scratch.path().join("backup"));
-        all.iter().map(|file| file.metadata().map_or(0, |metadata| metadata.len())).sum()
+        all.iter()
+            .map(|file| file.metadata().map_or(0, |metadata| metadata.len()))
+            .sum()
     };
     let len_before = stored_len();
     assert_fails(&server, &format!("backup forget {second}"), "--yes");
@@ -79,7 +83,10 @@ fn points_keep_their_retention_until_they_are_forgotten_or_shortened() {
 
     let preview = numbers(&run(&server, "backup prune --shorten --dry-run", 0));
     assert!(preview.ends_with(&[first]) && listed(&server).starts_with(&preview));
-    assert_eq!(numbers(&run(&server, "backup prune --shorten --yes", 0)), preview);
+    assert_eq!(
+        numbers(&run(&server, "backup prune --shorten --yes", 0)),
+        preview
+    );
     assert_eq!(listed(&server), [third, newest]);
     let next = back_up_dump(&server);
     assert_eq!(listed(&server), [newest, next]);
@@ -91,7 +98,11 @@ fn full_bucket_is_announced_and_only_points_beyond_the_present_retention_make_ro
     let (_other, target) = one_disk_server("full-backup", &[]);
     run(&target, "bucket create backups", 0);
     let capacity = 9 * MIB / 2;
-    run(&target, &format!("bucket quota backups --bytes {capacity}"), 0);
+    run(
+        &target,
+        &format!("bucket quota backups --bytes {capacity}"),
+        0,
+    );
     let (scratch, options) = with_backup(1);
     let secret = scratch.path().join("secret");
     fs::write(&secret, SECRET_KEY).unwrap();
@@ -117,7 +128,10 @@ fn full_bucket_is_announced_and_only_points_beyond_the_present_retention_make_ro
     assert!(changed.contains("prune --shorten"), "{changed}");
     run(&server, "backup now --wait", 0);
     let left = listed(&server);
-    assert!(!left.contains(&points[0]) && left.contains(&points[3]), "{left:?}");
+    assert!(
+        !left.contains(&points[0]) && left.contains(&points[3]),
+        "{left:?}"
+    );
     run(&server, "backup verify --wait", 0);
 }
 
@@ -148,20 +162,33 @@ fn lost_object_under_a_lock_stops_no_expiry_and_can_be_given_up() {
     assert!(kept[0] == good && kept.len() <= 4, "{kept:?}");
 
     assert_fails(&server, "fsck --give-up", "--yes");
-    assert_fails(&server, &format!("fsck --give-up {BUCKET} --yes"), "no unreadable object");
-    assert_eq!(run(&server, "fsck --give-up --dry-run", 0)["is_given_up"], false);
+    assert_fails(
+        &server,
+        &format!("fsck --give-up {BUCKET} --yes"),
+        "no unreadable object",
+    );
+    assert_eq!(
+        run(&server, "fsck --give-up --dry-run", 0)["is_given_up"],
+        false
+    );
     let given_up = run(&server, "fsck --give-up records/one --yes", 0);
     assert_eq!(given_up["affected"][0]["key"], "one");
 
     let report = run(&server, "backup now --wait", 0).to_string();
-    assert!(report.contains("lost objects that were given up"), "{report}");
+    assert!(
+        report.contains("lost objects that were given up"),
+        "{report}"
+    );
     assert_eq!(run(&server, "fsck", 0)["affected"][0]["is_given_up"], true);
     let others = ["damaged-cells", "unreadable-versions", "backup-stale"];
     wait_for_status(&server, |status| {
         let findings = status["findings"].to_string();
         !others.iter().any(|kind| findings.contains(kind))
     });
-    server.root().send(Request::key("HEAD", "records", "one")).ok();
+    server
+        .root()
+        .send(Request::key("HEAD", "records", "one"))
+        .ok();
     assert!(!listed(&server).contains(&good));
     server.kill();
 
