@@ -258,7 +258,7 @@ JOBS = [
          span=AS_ON_AWS, like="writes as the logging service, which the target's policy admits", hoard=BY_BUCKET),
     Door("import of buckets", {"consumer": "Import"},
          span=ROOT_ONLY, like="has the cases of `imports.py`", hoard="is tried with every door in `greed.py`"),
-    Door("upkeep", {"worker": "convert abort-uploads coordinator sweep-tiers reclaim collect"},
+    Door("upkeep", {"worker": "convert abort-uploads coordinator sweep-tiers watch-tiers reclaim collect"},
          span=NO_CALLER, like=NO_CALLER, hoard=NO_CALLER),
 ]
 # fmt: on

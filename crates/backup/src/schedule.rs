@@ -33,6 +33,7 @@ use crate::histories::SharedPlaces;
 use crate::partial::PartialRestores;
 use crate::verification::{Share, Verification};
 use agenda::Agenda;
+pub(crate) use agenda::is_saving;
 pub use local::{LocalMetadata, LocalNode};
 pub(crate) use lookout::{Depth, Lookout};
 pub use parts::{DeletionCheck, ScheduleParts, ScheduleSettings};

@@ -40,6 +40,7 @@ pub use clock::{NextClock, next_clock};
 pub use hash::{controls, group_clock, group_founding, replaced_bytes, state_hash, topology_epoch};
 pub use key::FIRST_FREE_TAG;
 pub use key::data::listed_range;
+pub use query::archived::refers_to_copy;
 pub use query::feed::{feed_head, feed_sizes, feed_stamp};
 pub use query::identity::{identity_growth, identity_version};
 pub use query::{query, query_guarded};

@@ -11,6 +11,7 @@ pub(crate) mod directory;
 pub(crate) mod feed;
 pub(crate) mod identity;
 mod import;
+pub(crate) mod archived;
 pub(crate) mod lifecycle;
 mod listing;
 pub(crate) mod object;

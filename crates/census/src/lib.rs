@@ -32,6 +32,7 @@
 //! - `schedule` decides which placement groups are repaired at the same time.
 //! - `conversion` finds the blobs that are due for another pool, and records their conversion.
 //! - `storage_classes` maps storage classes to pools and cold tiers.
+//! - `tiers` defines the records of the cold tiers' failures, and of their comparison with the metadata.
 //! - `history` defines the records of a store's history and of its promotion.
 //! - `restore` defines the records of a running or finished restore of everything.
 
@@ -53,6 +54,7 @@ pub mod schedule;
 pub mod storage_classes;
 mod survey;
 mod tally;
+pub mod tiers;
 mod totals;
 
 pub use comparison::Comparison;

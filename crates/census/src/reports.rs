@@ -9,6 +9,7 @@ use bytes::Bytes;
 use cairn_cluster_client::topology::Layout;
 use serde::{Deserialize, Serialize};
 
+use crate::tiers::Losses;
 pub use rounded::RoundedGroups;
 
 /// Name of the work record that holds the [`Census`] of the last periodic pass.
@@ -172,6 +173,19 @@ impl Counts {
         self.unreadable_parts += other.unreadable_parts;
         for (lost, versions) in other.versions_by_lost_shards.iter().enumerate() {
             self.add_readable(lost, *versions);
+        }
+    }
+
+    /// Turns versions that count as whole into ones that a cold tier has lost. Those that are still readable count like
+    /// versions that lack one shard.
+    pub fn add_archived(&mut self, losses: Losses) {
+        self.under_replicated_versions += losses.versions;
+        self.unreadable_versions += losses.unreadable();
+        if let Some(whole) = self.versions_by_lost_shards.first_mut() {
+            *whole = whole.saturating_sub(losses.versions);
+        }
+        if losses.readable > 0 {
+            self.add_readable(1, losses.readable);
         }
     }
 

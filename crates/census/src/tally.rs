@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::presence::BlobSurvey;
 use crate::reports::{BucketCensus, Census, Counts, GroupCensus, RoundedGroups};
 use crate::scan::Page;
+use crate::tiers::Losses;
 
 /// Maximum number of short versions and parts with several blobs that a tally keeps apart: about 200 MB.
 const MAX_SPLIT_HOLDERS: usize = 2_000_000;
@@ -111,6 +112,11 @@ impl Tally {
         for blob in &page.blobs {
             self.add_blob(blob);
         }
+    }
+
+    /// Counts the versions of a bucket that a cold tier has lost.
+    pub fn add_archived(&mut self, bucket: u64, losses: Losses) {
+        self.buckets.entry(bucket).or_default().add_archived(losses);
     }
 
     /// Adds a tally of other blobs. The start time and the epoch stay those of `self`.

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use cairn_types::archive::{RemoteCopy, RestoreState};
 use cairn_types::id::{BucketId, GroupId, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{
-    KeyDecision, KeyHistory, LifecycleMutation, LifecycleQuery, LifecycleView, ScheduledKey,
+    ArchivedVersion, KeyDecision, KeyHistory, LifecycleMutation, LifecycleQuery, LifecycleView, ScheduledKey,
     UnreferencedCopy, VersionTarget,
 };
 use cairn_types::namespace::root::BucketEntry;
@@ -214,6 +215,23 @@ impl Schedule {
         let query = LifecycleQuery::UnreferencedCopies { after };
         match self.query(group, query).await? {
             LifecycleView::UnreferencedCopies(copies) => Ok(copies),
+            _ => Err(QueryError::unexpected_view()),
+        }
+    }
+
+    /// Returns a page of the archived versions, which may be empty, and the position of the next page. `from` is empty
+    /// for the first page.
+    ///
+    /// # Errors
+    /// When no node replies, or the leader runs a release from before `TIER_CHECK_VERSION`.
+    pub async fn archived_versions(
+        &self,
+        group: GroupId,
+        from: Bytes,
+    ) -> Result<(Vec<ArchivedVersion>, Option<Bytes>), QueryError> {
+        let query = LifecycleQuery::ArchivedVersions { from };
+        match self.query(group, query).await? {
+            LifecycleView::ArchivedVersions { versions, next } => Ok((versions, next)),
             _ => Err(QueryError::unexpected_view()),
         }
     }

@@ -17,7 +17,7 @@ use http::Method;
 use md5::{Digest, Md5};
 
 use crate::error::if_found;
-use crate::{Client, Error, Listing, ListingKind, Marker, Object, Page, Request, Response};
+use crate::{Client, Error, Listing, ListingKind, Marker, Object, Page, Request, Response, Version};
 pub(crate) use uploads::OpenUpload;
 pub use versions::{LockSettings, StoredRetention};
 
@@ -119,6 +119,24 @@ impl Bucket {
             .boxed()
     }
 
+    /// Returns the objects directly under the prefix whose names follow `after`, each with its name in place of the key.
+    /// Holds one page at a time, and ends after an error.
+    pub fn objects_after(&self, after: &str) -> BoxStream<'_, io::Result<Version>> {
+        let start = match after {
+            "" => Marker::default(),
+            name => Marker::after(&self.key(name)),
+        };
+        let rename = move |object: Version| {
+            let key = object.key.strip_prefix(&self.prefix)?.to_owned();
+            Some(Ok::<_, Error>(Version { key, ..object }))
+        };
+        self.pages_after(self.prefix.clone(), ListingKind::Objects, start)
+            .map_ok(move |page| stream::iter(page.versions.into_iter().filter_map(rename)))
+            .try_flatten()
+            .map_err(io::Error::from)
+            .boxed()
+    }
+
     /// Deletes an object, if it exists. Old versions stay, because operators keep them as a protection.
     ///
     /// # Errors
@@ -169,6 +187,16 @@ impl Bucket {
 
     /// Returns the pages of the keys and folders directly below `prefix`. Ends after an error.
     fn pages(&self, prefix: String, kind: ListingKind) -> BoxStream<'_, Result<Page, Error>> {
+        self.pages_after(prefix, kind, Marker::default())
+    }
+
+    /// Like `pages`, from a position on.
+    fn pages_after(
+        &self,
+        prefix: String,
+        kind: ListingKind,
+        start: Marker,
+    ) -> BoxStream<'_, Result<Page, Error>> {
         let next = move |(after, count): (Option<Marker>, usize)| {
             let prefix = prefix.clone();
             async move {
@@ -191,7 +219,7 @@ impl Bucket {
                 Ok(Some((page, (after, count + 1))))
             }
         };
-        stream::try_unfold((Some(Marker::default()), 0), next).boxed()
+        stream::try_unfold((Some(start), 0), next).boxed()
     }
 
     /// Returns whether a readable lifecycle rule expires the noncurrent versions under the prefix.

@@ -77,6 +77,27 @@ impl<'a> ObjectSeries<'a> {
         }
     }
 
+    /// Returns the name of the stream that an object with this name belongs to. Names of streams have no dots.
+    pub fn stream_of(object: &str) -> &str {
+        object.split_once('.').map_or(object, |(stream, _)| stream)
+    }
+
+    /// Returns whether all objects of a stream of `len` bytes exist with their lengths. Also `false` if the bucket does
+    /// not exist. Costs one HEAD request for each object.
+    ///
+    /// # Errors
+    /// When the server does not reply, or rejects a request.
+    pub async fn has_len(&self, len: u64) -> io::Result<bool> {
+        for index in 0..len.div_ceil(self.object_len).max(1) {
+            let offset = index * self.object_len;
+            let expected = self.object_len.min(len - offset);
+            if self.bucket.len_of(&self.name_at(offset)).await? != Some(expected) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// Deletes whatever exists of the stream, including unfinished uploads.
     ///
     /// # Errors

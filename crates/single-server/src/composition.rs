@@ -19,6 +19,7 @@ use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_runtime::Tasks;
 use cairn_settings::ProcessKind;
 use cairn_startup::backup::BackupParts;
+use cairn_startup::workers::WorkerParts;
 use cairn_startup::clients::Clients;
 use cairn_startup::clients::remotes::Remotes;
 use cairn_startup::context::ProcessContext;
@@ -230,15 +231,13 @@ impl Roles {
         services: &Services,
         admin: &Admin,
     ) {
-        let all = Arc::new(|_| true);
         let tasks = &self.client_tasks;
-        self.clients.start_workers(
-            config,
-            self.clients.recoder(self.engine.clone()),
-            remotes,
-            all,
-            tasks,
-        );
+        let workers = WorkerParts {
+            recoder: self.clients.recoder(self.engine.clone()),
+            keys: services.master_keys.as_ref().map(|keys| keys.ring.clone()),
+            is_responsible: Arc::new(|_| true),
+        };
+        self.clients.start_workers(config, workers, remotes, tasks);
         let running = self.supervisor.running.subscribe();
         let replicas = &self.supervisor.replicas;
         let engine = self.engine.clone();

@@ -4,12 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use cairn_backup::histories::BackupContents;
+use cairn_backup::points::TierCopyHolders;
 use cairn_config::Config;
+use cairn_crypto::KeyRing;
 use cairn_engine::{Dependencies, Engine, StragglerLimits};
 use cairn_lifecycle::Day;
 use cairn_runtime::{Metrics, Tasks};
 use cairn_workers::{
-    Collector, Converter, Coordinator, IsResponsible, Lifecycle, Recoder, Transfers, UploadExpiry,
+    BackupPoints, Collector, Converter, Coordinator, IsResponsible, Lifecycle, Recoder, TierWatchSettings, Transfers, UploadExpiry,
     Workers, WorkersConfig,
 };
 
@@ -22,26 +25,36 @@ const BUDGET_BYTES: u64 = 128 * 1024 * 1024;
 /// Time for which re-encoding waits for a late disk. A copy that lacks a shard is of no use.
 const STRAGGLER_GRACE: Duration = Duration::from_secs(20);
 
+/// Parts of a process that its workers use.
+pub struct WorkerParts {
+    /// Re-encoder of blobs, whose engine also serves the transfers.
+    pub recoder: Recoder,
+    /// Master keys, which open the points of the backup; `None` if the process has none.
+    pub keys: Option<KeyRing>,
+    /// Selection of the groups that the process works for.
+    pub is_responsible: IsResponsible,
+}
+
 impl Clients {
     /// Starts the workers for the groups that this process is responsible for.
     pub fn start_workers(
         &self,
         config: &Config,
-        recoder: Recoder,
+        parts: WorkerParts,
         remotes: &Remotes,
-        is_responsible: IsResponsible,
         tasks: &Tasks,
     ) {
+        let is_responsible = Arc::clone(&parts.is_responsible);
         let converter = Converter {
             is_responsible: Arc::clone(&is_responsible),
-            recoder: recoder.clone(),
+            recoder: parts.recoder.clone(),
             meta: self.meta.clone(),
             topology: self.topology.clone(),
             shards: self.shards.clone(),
             metrics: self.context.metrics.clone(),
         };
         tasks.spawn_essential("convert", converter.run());
-        self.follow_places(config, recoder, remotes, Arc::clone(&is_responsible), tasks);
+        self.follow_places(config, parts, remotes, tasks);
         let section = &config.workers;
         let workers_config = WorkersConfig {
             reclaim_interval: Duration::from_millis(section.reclaim_interval_ms),
@@ -82,57 +95,53 @@ impl Clients {
     }
 
     /// Starts the work that depends on the backup's place and on the cold tiers, and restarts it when they change.
-    fn follow_places(
-        &self,
-        config: &Config,
-        recoder: Recoder,
-        remotes: &Remotes,
-        is_responsible: IsResponsible,
-        tasks: &Tasks,
-    ) {
+    fn follow_places(&self, config: &Config, parts: WorkerParts, remotes: &Remotes, tasks: &Tasks) {
         let day = config.lifecycle.day();
         if day != Day::REAL {
             let day = day.duration();
             tracing::info!(?day, "lifecycle.day is set for tests: objects expire early");
         }
+        let node = self.is_cluster().then(|| config.node.name.clone());
+        let watch = TierWatchSettings {
+            node: node.unwrap_or_default(),
+            scrub_period: config.meta.scrub_period.get(),
+            day: day.duration(),
+        };
         let clients = self.clone();
         remotes.places.run(tasks, move |places, tasks| {
+            let is_responsible = &parts.is_responsible;
             let shared = &places.shared;
-            shared.keep(&clients.meta, &clients.topology, &is_responsible, tasks);
-            clients.start_lifecycle(
-                day,
-                recoder.clone(),
-                places,
-                Arc::clone(&is_responsible),
-                tasks,
-            );
+            shared.keep(&clients.meta, &clients.topology, is_responsible, tasks);
+            clients.start_lifecycle(day, &parts, watch.clone(), places, tasks);
         });
     }
 
-    /// Starts the worker for lifecycle rules, and the removal of unreferenced copies from the cold tiers. Both
-    /// work on the data groups that this process is responsible for.
+    /// Starts the worker for lifecycle rules, the removal of unreferenced copies from the cold tiers, and the checks of
+    /// the tiers.
     fn start_lifecycle(
         &self,
         day: Day,
-        recoder: Recoder,
+        parts: &WorkerParts,
+        watch: TierWatchSettings,
         places: &Places,
-        is_responsible: IsResponsible,
         tasks: &Tasks,
     ) {
+        let is_responsible = || Arc::clone(&parts.is_responsible);
         let transfers = Transfers::new(
-            recoder,
+            parts.recoder.clone(),
             self.meta.clone(),
             self.topology.clone(),
             places.tiers.clone(),
             places.shared.tier_guard(),
             self.context.metrics.clone(),
         );
-        let sweeping = transfers
-            .clone()
-            .sweep(Arc::clone(&is_responsible), day.duration());
-        tasks.spawn_essential("sweep tiers", sweeping);
+        let points = self.backup_points(places, parts.keys.as_ref());
+        let sweep = transfers.clone().sweep(is_responsible(), day.duration(), points);
+        tasks.spawn_essential("sweep tiers", sweep);
+        let checks = transfers.clone().watch(is_responsible(), watch);
+        tasks.spawn_essential("watch tiers", checks);
         let lifecycle = Lifecycle {
-            is_responsible,
+            is_responsible: is_responsible(),
             meta: self.meta.clone(),
             topology: self.topology.clone(),
             metrics: self.context.metrics.clone(),
@@ -140,6 +149,21 @@ impl Clients {
             transfers,
         };
         tasks.spawn_essential("lifecycle", lifecycle.run());
+    }
+
+    /// Returns the points of the backup of everything; `None` if the process makes no such backup.
+    fn backup_points(
+        &self,
+        places: &Places,
+        keys: Option<&KeyRing>,
+    ) -> Option<Arc<dyn BackupPoints>> {
+        let has_points = places.settings.backup_contents == BackupContents::Everything;
+        Some(Arc::new(TierCopyHolders {
+            store: places.shared.backup().filter(|_| has_points)?,
+            keys: keys?.clone(),
+            meta: self.meta.clone(),
+            topology: self.topology.clone(),
+        }))
     }
 
     /// Creates a re-encoder that does all work in this process.

@@ -1,5 +1,7 @@
 //! Versions whose bytes are in a cold tier, which is a bucket of another S3 server.
 
+use crate::encryption::encrypted_len;
+use crate::object::{Content, ObjectVersion};
 use crate::time::Timestamp;
 
 /// State of a version that was moved to a cold tier.
@@ -43,5 +45,30 @@ impl Archive {
     /// Whether the version's bytes can be read from the cluster.
     pub const fn is_restored(&self) -> bool {
         matches!(self.restore, RestoreState::Restored { .. })
+    }
+}
+
+impl RemoteCopy {
+    /// Returns the name of the copy in its tier: the id in 32 hexadecimal digits.
+    pub fn name(&self) -> String {
+        format!("{:032x}", self.id)
+    }
+
+    /// Returns the id of the copy with this name; `None` if no copy can have the name.
+    pub fn id_of(name: &str) -> Option<u128> {
+        let id = u128::from_str_radix(name, 16).ok()?;
+        (format!("{id:032x}") == name).then_some(id)
+    }
+
+    /// Returns the length that a copy of the version has, in bytes.
+    pub fn len_for(version: &ObjectVersion) -> u64 {
+        let stored_len = |len| match version.headers.encryption {
+            Some(_) => encrypted_len(len),
+            None => len,
+        };
+        match &version.content {
+            Content::Parts { parts, .. } => parts.iter().map(|part| stored_len(part.len)).sum(),
+            Content::Inline(_) | Content::Extents(_) | Content::Archived => stored_len(version.len),
+        }
     }
 }

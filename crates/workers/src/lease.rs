@@ -65,7 +65,7 @@ pub struct BlobLease {
 
 impl BlobLease {
     /// Runs `work` under a lease. If the result is `Ok`, each blob that the metadata referred to at some moment of
-    /// `work` has stayed on the disks until the end of `work`. Copies in cold tiers are not kept.
+    /// `work` has stayed on the disks until the end of `work`. Copies in cold tiers are kept by `BackupPoints`.
     ///
     /// Renewals run on the caller's task, so `work` must not block. If this future is dropped, the lease expires
     /// within about a minute.

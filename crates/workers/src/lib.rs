@@ -19,7 +19,8 @@
 //! Changes of stored objects:
 //!
 //! - `lifecycle` applies lifecycle rules.
-//! - `transfers` moves the bytes for transitions and restores, between pools and cold tiers.
+//! - `transfers` moves the bytes for transitions and restores, between pools and cold tiers. It also
+//!   watches the tiers, and deletes the copies that nothing needs.
 //! - `convert` re-encodes blobs that are outside the pool of their storage class, or in a retiring
 //!   group.
 //! - `recoder` spreads the copying for conversions and transitions over the metadata nodes.
@@ -67,7 +68,9 @@ pub use lease::{BlobLease, LeaseError};
 pub use lifecycle::Lifecycle;
 pub use planner::Planner;
 pub use recoder::{CallRecoder, Recoder};
-pub use transfers::{TierAccess, TierGuard, Transfers};
+pub use transfers::{
+    BackupPoints, CopyHolder, TierAccess, TierGuard, TierWatchSettings, Transfers, compare_tiers,
+};
 pub use uploads::UploadExpiry;
 
 /// Intervals of the background tasks, and the minimum age of an orphan.

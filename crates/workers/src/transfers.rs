@@ -3,17 +3,27 @@
 //!
 //! A transfer changes nothing that clients see. The lifecycle worker does that afterwards, with one action. So a
 //! transfer can be dropped at any point, and repeated. Bytes move as they are stored, and no key is needed.
+//!
+//! `sweep` deletes the copies that neither a version nor one of the `holds` needs. `watch` runs the `probe`, which
+//! publishes the `health` of the tiers, and has `compare` find lost copies. `losses` has those that restores find.
 
 mod archive;
+mod compare;
+mod health;
+mod holds;
+mod losses;
+mod probe;
 mod recode;
 mod restore;
 mod sweep;
 mod tiers;
+mod watch;
 
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cairn_cluster_client::{MetaClient, MutateError, QueryError, Schedule, TopologyCache};
 use cairn_engine::{Engine, ReadError, RecodeError, StageError};
@@ -30,7 +40,11 @@ use futures::future::BoxFuture;
 
 use crate::backup::RoomCache;
 use crate::recoder::Recoder;
+pub use compare::compare_tiers;
+pub use holds::{BackupPoints, CopyHolder};
+use losses::DownloadPauses;
 use tiers::{ActiveCopy, TierError, Tiers};
+pub use watch::TierWatchSettings;
 
 /// Change of a cold tier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +69,7 @@ pub struct Transfers {
     topology: TopologyCache,
     tiers: Arc<Tiers>,
     guard: TierGuard,
+    damaged: Arc<DownloadPauses>,
     backup: Arc<RoomCache>,
     metrics: Metrics,
 }
@@ -77,7 +92,7 @@ pub(crate) struct Prepared {
     _copy: Option<ActiveCopy>,
 }
 
-/// Failure of a transfer. It is logged already, and nothing is lost.
+/// Failure of a transfer. It is logged already, and has destroyed nothing.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TransferError {
     #[error("the version was removed or changed")]
@@ -87,6 +102,9 @@ pub(crate) enum TransferError {
     Postponed,
     #[error(transparent)]
     Tier(#[from] TierError),
+    /// The tier works, but the copy is missing or damaged.
+    #[error(transparent)]
+    Lost(TierError),
     #[error("read the metadata")]
     Query(#[from] QueryError),
     #[error("change the metadata")]
@@ -112,6 +130,7 @@ impl Transfers {
         Self {
             tiers: Arc::new(Tiers::new(tiers, metrics.clone())),
             guard,
+            damaged: Arc::default(),
             backup: Arc::default(),
             schedule: Schedule::new(meta.clone()),
             engine: recoder.engine.clone(),
@@ -151,13 +170,14 @@ impl Transfers {
     }
 
     /// Stores all bodies of an archived version for this attempt of its restore. Success means that they match
-    /// the digest. Cancel safe.
+    /// the digest. `day` is the length of a day of lifecycle rules. Cancel safe.
     pub(crate) async fn restore(
         &self,
         target: &VersionRef,
         attempt: u64,
+        day: Duration,
     ) -> Result<(), TransferError> {
-        let result = Box::pin(self.restore_bodies(target, attempt)).await;
+        let result = Box::pin(self.download(target, attempt, day)).await;
         self.report(target, "restore", result).await
     }
 
@@ -197,8 +217,12 @@ impl Transfers {
         if matches!(self.load(target).await, Err(TransferError::Superseded)) {
             return Err(TransferError::Superseded);
         }
-        if let TransferError::Tier(error) = &error {
+        if let TransferError::Tier(error) | TransferError::Lost(error) = &error {
             self.tiers.count_failure(error);
+        }
+        if let TransferError::Tier(error) = &error {
+            let now = self.meta.clock().monotonic();
+            self.tiers.record_fault(error, now);
         }
         let bucket_id = target.bucket.get();
         let key = target.key.as_str();

@@ -49,6 +49,11 @@ impl LastPoint {
         }
     }
 
+    /// Returns the name of the point if it was written to the place with this path or URL.
+    pub(crate) fn id_at(&self, location: &str) -> Option<PointId> {
+        (self.location == location).then_some(self.id)
+    }
+
     /// Returns the number of the point if it was written to `archive`.
     pub(crate) fn number_in(&self, archive: &Archive) -> Option<u64> {
         (self.id.history_ms == archive.history_ms && self.location == archive.location())

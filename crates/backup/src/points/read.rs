@@ -78,6 +78,24 @@ impl PointReader {
         })
     }
 
+    /// Returns those of the ids of remote copies that versions of a group refer to.
+    pub(super) async fn referenced_copies(
+        &self,
+        group: GroupId,
+        copies: Vec<u128>,
+    ) -> Result<Vec<u128>, Error> {
+        self.read_group(group, move |rows| {
+            let mut referenced = Vec::new();
+            for id in copies {
+                if cairn_catalog::refers_to_copy(rows, id)? {
+                    referenced.push(id);
+                }
+            }
+            Ok(referenced)
+        })
+        .await
+    }
+
     /// Returns the next rows of a group after a key, which may be empty; none at the group's end.
     pub(super) async fn rows(&self, group: GroupId, after: Bytes) -> Result<Vec<Row>, Error> {
         self.read_group(group, move |rows| {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use cairn_admin_api::status::FullBackup;
-use cairn_cluster_client::WorkRecords;
+use cairn_cluster_client::{MetaClient, WorkRecords};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
@@ -36,6 +36,13 @@ pub(super) struct AgendaRecord {
     pub(super) is_saving: bool,
     /// Whether a deletion of old points has begun and not ended.
     pub(super) is_deleting: bool,
+}
+
+/// Returns whether a point was begun and not finished. Any process may call this.
+pub(crate) async fn is_saving(meta: &MetaClient) -> Result<bool> {
+    let value = WorkRecords::new(meta.clone()).get(RECORD).await?;
+    let found = value.and_then(|value| serde_json::from_slice::<AgendaRecord>(&value).ok());
+    Ok(found.is_some_and(|found| found.is_saving))
 }
 
 impl Agenda {

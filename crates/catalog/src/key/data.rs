@@ -194,6 +194,16 @@ pub(crate) fn version_prefix(bucket: BucketId, prefix: &str) -> Vec<u8> {
     bytes
 }
 
+/// Prefix of the keys of the versions of all buckets.
+pub(crate) fn all_versions() -> Vec<u8> {
+    vec![VERSIONS]
+}
+
+pub(crate) fn parse_bucket_of_version(key: &[u8]) -> Result<BucketId, StoreError> {
+    let mut reader = KeyReader::new(VERSIONS, key).ok_or(StoreError::Key { table: VERSIONS })?;
+    read_bucket(&mut reader)
+}
+
 pub(crate) fn parse_version(key: &[u8]) -> Result<(ObjectKey, Order), StoreError> {
     let mut reader = KeyReader::new(VERSIONS, key).ok_or(StoreError::Key { table: VERSIONS })?;
     read_bucket(&mut reader)?;

@@ -78,9 +78,14 @@ pub(crate) fn unreferenced_copies() -> Vec<u8> {
 }
 
 pub(crate) fn referenced_copy(id: u128) -> RowKey<IndexRow> {
-    let mut bytes = vec![REFERENCED_COPIES];
+    let mut bytes = referenced_copies();
     bytes.extend(id.to_be_bytes());
     RowKey::new(bytes)
+}
+
+/// Prefix of the keys of all referenced copies.
+pub(crate) fn referenced_copies() -> Vec<u8> {
+    vec![REFERENCED_COPIES]
 }
 
 /// Key of a row of the schedule, of a scan or of a remote copy, parsed.

@@ -10,8 +10,8 @@ use cairn_types::namespace::data::{
 };
 use cairn_types::time::Timestamp;
 
-use super::check_limit;
 use super::listing::MAX_PAGE_LEN;
+use super::{archived, check_limit};
 use crate::error::Error;
 use crate::record::lifecycle::{CopyRow, ScanRow};
 use crate::record::object::VersionRow;
@@ -69,6 +69,7 @@ pub(super) fn view<S: Store>(store: &S, query: &LifecycleQuery) -> Result<Lifecy
             let copies = rows.into_iter().map(|(_, CopyRow(copy))| copy);
             Ok(LifecycleView::UnreferencedCopies(copies.collect()))
         }
+        LifecycleQuery::ArchivedVersions { from } => Ok(archived::page(store, from)?),
     }
 }
 

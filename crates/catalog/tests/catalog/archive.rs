@@ -1,8 +1,9 @@
 //! Archived versions, their remote copies and their restores.
 
+use bytes::Bytes;
 use cairn_types::archive::RestoreState;
 use cairn_types::id::VersionId;
-use cairn_types::namespace::data::{KeyAction, LifecycleMutation};
+use cairn_types::namespace::data::{KeyAction, LifecycleMutation, LifecycleQuery, LifecycleView};
 use cairn_types::namespace::{DataReply, Refusal};
 use cairn_types::object::Content;
 use cairn_types::settings::SettingChange;
@@ -60,6 +61,37 @@ fn archiving_frees_the_bodies_and_keeps_counters_and_attributes() {
         assert_eq!((archived, group.status().freed_blobs), (expected, freed));
     }
     assert_eq!((group.counters(), group.copies(None)), (counters, vec![]));
+}
+
+#[test]
+fn pages_list_each_archived_version_with_the_length_of_its_copy() {
+    let list = |group: &Group| {
+        let mut listed = Vec::new();
+        let mut position = Some(Bytes::new());
+        while let Some(from) = position {
+            let view = group.view(LifecycleQuery::ArchivedVersions { from });
+            let LifecycleView::ArchivedVersions { versions, next } = view else {
+                panic!("{view:?}");
+            };
+            listed.extend(versions.iter().map(|one| (one.copy.id, one.stored_len)));
+            position = next;
+        }
+        listed
+    };
+    let mut group = Group::with_rules();
+    group.put_blob("a");
+    group.put_blob("on the disks");
+    complete_object(&mut group, "parts", 3);
+    group.reserve_copy(9).unwrap();
+    assert_eq!(list(&group), []);
+
+    group.archive_newest("a", 2);
+    group.archive_newest("parts", 1);
+
+    let lens = ["a", "parts"].map(|key| group.newest(key).len);
+    assert_eq!(list(&group), [(2, lens[0]), (1, lens[1])]);
+    let refers = |id| cairn_catalog::refers_to_copy(&group.store, id).unwrap();
+    assert_eq!([1, 2, 9].map(refers), [true, true, false]);
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! Strategies for the schedule of keys and for archived versions.
 
+use bytes::Bytes;
 use cairn_types::archive::{Archive, RemoteCopy, RestoreState};
 use cairn_types::namespace::data::{
-    KeyAction, KeyDecision, KeyHistory, LifecycleMutation, LifecycleQuery, LifecycleView,
+    ArchivedVersion, KeyAction, KeyDecision, KeyHistory, LifecycleMutation, LifecycleQuery, LifecycleView,
     ObjectSummary, ScheduledKey, UnreferencedCopy, VersionSummary,
 };
 use proptest::collection::vec;
@@ -99,6 +100,7 @@ pub fn lifecycle_query() -> BoxedStrategy<LifecycleQuery> {
         Just(LifecycleQuery::Scans),
         bucket_id().prop_map(|after| LifecycleQuery::BucketWithUploads { after }),
         any::<Option<u128>>().prop_map(|after| LifecycleQuery::UnreferencedCopies { after }),
+        position().prop_map(|from| LifecycleQuery::ArchivedVersions { from }),
     ]
     .boxed()
 }
@@ -118,8 +120,31 @@ pub fn lifecycle_view() -> BoxedStrategy<LifecycleView> {
         vec(bucket_id(), 0..3).prop_map(LifecycleView::Scans),
         bucket_id().prop_map(|id| LifecycleView::BucketWithUploads((id.get() > 0).then_some(id))),
         vec(copy, 0..3).prop_map(LifecycleView::UnreferencedCopies),
+        (vec(archived_version(), 0..3), option::of(position()))
+            .prop_map(|(versions, next)| LifecycleView::ArchivedVersions { versions, next }),
     ]
     .boxed()
+}
+
+fn position() -> BoxedStrategy<Bytes> {
+    vec(any::<u8>(), 0..20).prop_map(Bytes::from).boxed()
+}
+
+fn archived_version() -> BoxedStrategy<ArchivedVersion> {
+    let name = (bucket_id(), object_key(), version_id(), any::<bool>());
+    (name, remote_copy(), any::<u64>(), any::<bool>())
+        .prop_map(
+            |((bucket, key, version, is_null), copy, stored_len, is_restored)| ArchivedVersion {
+                bucket,
+                key,
+                version,
+                is_null,
+                copy,
+                stored_len,
+                is_restored,
+            },
+        )
+        .boxed()
 }
 
 fn key_decision() -> BoxedStrategy<KeyDecision> {

@@ -174,6 +174,9 @@ pub const ANNOUNCED_ID_VERSION: u32 = 11;
 /// Apply version from which all processes follow the settings that the store keeps.
 pub const SETTINGS_VERSION: u32 = 11;
 
+/// Apply version from which all metadata nodes list archived versions, and compare them with the cold tiers.
+pub const TIER_CHECK_VERSION: u32 = 11;
+
 /// Apply version from which shared parts count like slices toward the whole of a held source.
 pub const MIXED_COPY_VERSION: u32 = 11;
 

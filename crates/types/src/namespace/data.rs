@@ -11,7 +11,7 @@ use crate::object::{Content, Extent};
 
 pub use data_keys::{DataKeyHolder, HolderId, ListedDataKey, ResealedDataKey};
 pub use lifecycle::{
-    KeyAction, KeyDecision, KeyHistory, LifecycleMutation, LifecycleQuery, LifecycleView,
+    ArchivedVersion, KeyAction, KeyDecision, KeyHistory, LifecycleMutation, LifecycleQuery, LifecycleView,
     ObjectSummary, ScheduledKey, UnreferencedCopy, VersionSummary,
 };
 pub use mutation::{

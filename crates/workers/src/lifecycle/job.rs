@@ -193,7 +193,8 @@ impl Job<'_> {
                 let attempt = random::u64().max(1);
                 let begin = KeyAction::BeginRestore { version, attempt };
                 self.apply(rules, &[begin]).await?;
-                let restored = Box::pin(transfers.restore(&target, attempt)).await;
+                let day = worker.process.day.duration();
+                let restored = Box::pin(transfers.restore(&target, attempt, day)).await;
                 restored.map(|()| MovedBytes::Restore { attempt, days })
             }
         };

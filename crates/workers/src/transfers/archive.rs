@@ -11,7 +11,7 @@ use cairn_types::object::ObjectVersion;
 use cairn_types::storage_class::StorageClass;
 use sha2::{Digest, Sha256};
 
-use super::tiers::{Operation, copy_len, hash};
+use super::tiers::{Operation, hash};
 use super::{Prepared, TierAccess, TransferError, Transfers, VersionRef};
 
 /// Bytes per read from the disks.
@@ -70,7 +70,7 @@ impl Transfers {
         self.schedule
             .reserve_copy(target.group, copy.clone())
             .await?;
-        let len = copy_len(version);
+        let len = RemoteCopy::len_for(version);
         let mut digest = Sha256::new();
         for start in (0..len).step_by(READ_LEN) {
             let range = start..len.min(start + READ_LEN as u64);
@@ -80,7 +80,7 @@ impl Transfers {
         }
         let written = writer.finish().await.map_err(failed)?;
         assert_eq!(written, len, "a download is complete or fails");
-        self.tiers.count_bytes(&copy.tier, Operation::Archive, len);
+        self.tiers.record_transfer(&copy.tier, Operation::Archive, len);
         Ok(digest.finalize().into())
     }
 

@@ -1,17 +1,21 @@
 //! Download of an archived version from its cold tier.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_cluster_client::{MutateError, RestoreAttempt};
 use cairn_engine::{DeclaredChecksums, RestoreError, Source, StageError, stored_bodies};
 use cairn_s3_client::ObjectSeries;
+use cairn_types::archive::{Archive, RemoteCopy};
 use cairn_types::namespace::Refusal;
+use cairn_types::object::ObjectVersion;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use sha2::{Digest, Sha256};
 
-use super::tiers::{Operation, copy_len, hash};
+use super::losses::WrongDigest;
+use super::tiers::{Operation, hash};
 use super::{TransferError, Transfers, VersionRef};
 
 /// Reader that cuts a remote copy into bodies.
@@ -25,16 +29,39 @@ struct CopyReader<'a> {
 }
 
 impl Transfers {
-    pub(super) async fn restore_bodies(
+    /// Downloads a version, and records whether its copy has turned out to be lost.
+    pub(super) async fn download(
         &self,
         target: &VersionRef,
         attempt: u64,
+        day: Duration,
     ) -> Result<(), TransferError> {
         let version = self.load(target).await?;
         let archive = version.archive.as_ref().ok_or(TransferError::Superseded)?;
+        if self.is_known_damaged(&archive.copy).await? {
+            return Err(TransferError::Postponed);
+        }
+        let restored = self.restore_bodies(target, attempt, &version, archive);
+        match restored.await {
+            Ok(()) => Ok(self.forget_loss(&archive.copy).await?),
+            Err(TransferError::Tier(error)) => {
+                let len = RemoteCopy::len_for(&version);
+                Err(self.record_loss(error, len, day).await)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn restore_bodies(
+        &self,
+        target: &VersionRef,
+        attempt: u64,
+        version: &ObjectVersion,
+        archive: &Archive,
+    ) -> Result<(), TransferError> {
         let failed = |reason| Operation::Restore.failed(&archive.copy, reason);
         let series = self.tiers.series(&archive.copy).map_err(failed)?;
-        let len = copy_len(&version);
+        let len = RemoteCopy::len_for(version);
         let mut reader = CopyReader {
             pieces: verified_pieces(series, len, archive.digest),
             piece: Bytes::new(),
@@ -46,13 +73,13 @@ impl Transfers {
             version: target.version,
             attempt,
         };
-        for body in stored_bodies(&version) {
+        for body in stored_bodies(version) {
             reader.body_left = body.stored_len;
             // A tier that is away fails here, before the engine reserves memory and opens streams to disks.
             reader.fill().await.map_err(failed)?;
             let storing =
                 self.engine
-                    .restore_body(target.group, &attempt, &version, body, &mut reader);
+                    .restore_body(target.group, &attempt, version, body, &mut reader);
             storing.await.map_err(|error| match error {
                 RestoreError::Stage(StageError::Source(reason)) => failed(reason).into(),
                 RestoreError::Stage(error) => TransferError::Write(error),
@@ -63,7 +90,7 @@ impl Transfers {
             })?;
         }
         self.tiers
-            .count_bytes(&archive.copy.tier, Operation::Restore, len);
+            .record_transfer(&archive.copy.tier, Operation::Restore, len);
         Ok(())
     }
 }
@@ -110,8 +137,7 @@ fn verified_pieces(
         let digest = hash(digest, piece.clone()).await?;
         let left = left - piece.len() as u64;
         if left == 0 && <[u8; 32]>::from(digest.clone().finalize()) != expected {
-            let reason = "the copy is damaged: its SHA-256 differs from the recorded one";
-            return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, WrongDigest));
         }
         Ok(Some((piece, (reader, digest, left))))
     });

@@ -1,9 +1,11 @@
-//! Deletion of the remote copies that no version refers to.
+//! Deletion of the remote copies that no version refers to, neither in the store nor in a point of its backup.
 //!
 //! A copy is deleted only after the metadata has listed it as freed, because no version can come to refer to it
 //! from then on. Its row is removed last, so that an interrupted deletion is repeated.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_cluster_client::Changes;
@@ -13,9 +15,11 @@ use cairn_types::archive::RemoteCopy;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::LIFECYCLE_VERSION;
 use cairn_types::namespace::data::UnreferencedCopy;
+use cairn_types::time::Timestamp;
 use futures::future::BoxFuture;
 use futures::future::join_all;
 
+use super::holds::{BackupPoints, CopyHolder, Holds};
 use super::tiers::{Operation, TierError};
 use super::{TierAccess, Transfers};
 use crate::IsResponsible;
@@ -24,7 +28,10 @@ use crate::coordinator::StepError;
 /// Pause between two passes.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Pause after a pass in which a tier has failed.
+/// Pause between two passes that read the backup, whose requests may cost money.
+const SWEEP_WITH_BACKUP_INTERVAL: Duration = Duration::from_mins(10);
+
+/// Shortest pause after a pass in which a tier or the backup has failed.
 const RETRY_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Age from which a reserved copy is freed, unless this process is writing it. Freeing a copy early loses no
@@ -38,23 +45,41 @@ const BATCH_LEN: usize = 16;
 struct Pass<'a> {
     transfers: &'a Transfers,
     is_responsible: &'a IsResponsible,
+    points: Option<&'a dyn BackupPoints>,
     grace: Duration,
-    /// Newest failure to delete copies.
+    /// Newest failure to delete copies, or to read the backup.
     last_error: Option<String>,
     /// Tiers in which a full batch has failed. The rest of the pass skips them.
     unavailable: BTreeSet<String>,
 }
 
+/// Result of the earlier passes over a group.
+#[derive(Default)]
+struct SweptGroup {
+    /// Whether the group had no unreferenced copies, except for those that points hold.
+    is_settled: bool,
+    holds: Holds,
+}
+
 impl Transfers {
     /// Deletes freed and abandoned copies, forever. `day` is the length of a day of lifecycle rules: no pause or
-    /// grace is longer.
-    pub fn sweep(self, is_responsible: IsResponsible, day: Duration) -> BoxFuture<'static, ()> {
+    /// grace is longer. `points` is `None` without a backup of everything.
+    pub fn sweep(
+        self,
+        is_responsible: IsResponsible,
+        day: Duration,
+        points: Option<Arc<dyn BackupPoints>>,
+    ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let interval = polling::scaled(SWEEP_INTERVAL).min(day);
+            let interval = match points {
+                Some(_) => SWEEP_WITH_BACKUP_INTERVAL,
+                None => SWEEP_INTERVAL,
+            };
+            let interval = polling::scaled(interval).min(day);
             while self.meta.apply_version().await.unwrap_or(0) < LIFECYCLE_VERSION {
                 tokio::time::sleep(interval).await;
             }
-            let mut empty_groups = BTreeSet::new();
+            let mut swept = BTreeMap::<GroupId, SweptGroup>::new();
             let mut job = Job::new(
                 "delete freed copies in tiers",
                 Interval::Pause(interval),
@@ -67,27 +92,31 @@ impl Transfers {
                 let mut pass = Pass {
                     transfers: &self,
                     is_responsible: &is_responsible,
+                    points: points.as_deref(),
                     grace: ABANDONED_GRACE.min(day),
                     last_error: None,
                     unavailable: BTreeSet::new(),
                 };
+                swept.retain(|group, _| is_responsible(*group));
+                pass.notice_deleted_points(&mut swept).await;
                 for &group in &self.topology.current().topology().data_groups {
-                    if !is_responsible(group)
-                        || (!job.groups().take(group) && empty_groups.contains(&group))
-                    {
+                    if !is_responsible(group) {
                         continue;
                     }
-                    empty_groups.remove(&group);
-                    match run.perform(pass.sweep_group(group)).await {
-                        Ok(is_empty) => empty_groups.extend(is_empty.then_some(group)),
-                        Err(error) => {
-                            tracing::debug!(%error, %group, "failed to sweep remote copies");
-                        }
+                    let known = swept.entry(group).or_default();
+                    if !job.groups().take(group) && known.is_settled {
+                        continue;
+                    }
+                    let result = run.perform(pass.sweep_group(group, &mut known.holds)).await;
+                    known.is_settled = matches!(result, Ok(true));
+                    if let Err(error) = result {
+                        tracing::debug!(%error, %group, "failed to sweep remote copies");
                     }
                 }
                 if let Some(error) = pass.last_error {
                     run.fail_because(&error);
-                    job.wait_next(Interval::Pause(RETRY_INTERVAL.min(day)));
+                    let pause = RETRY_INTERVAL.min(day).max(interval);
+                    job.wait_next(Interval::Pause(pause));
                 }
             }
         })
@@ -97,6 +126,8 @@ impl Transfers {
         let failed = |reason| Operation::Delete.failed(copy, reason);
         let series = self.tiers.series(copy).map_err(failed)?;
         series.delete().await.map_err(failed)?;
+        let health = &self.tiers.health;
+        health.record_success(&copy.tier, Operation::Delete);
         let labels = [("tier", copy.tier.as_str())];
         self.metrics
             .counter("cairn_tier_deleted_copies_total", &labels)
@@ -106,42 +137,109 @@ impl Transfers {
 }
 
 impl Pass<'_> {
-    /// Goes through the unreferenced copies of a group once. Returns whether it has found that there are none.
-    async fn sweep_group(&mut self, group: GroupId) -> Result<bool, StepError> {
+    /// Lets the groups be swept again whose copies were held by points that are gone.
+    async fn notice_deleted_points(&mut self, swept: &mut BTreeMap<GroupId, SweptGroup>) {
+        let has_holds = swept.values().any(|known| known.holds.has_points());
+        let Some(points) = self.points.filter(|_| has_holds) else {
+            return;
+        };
+        match points.numbers().await {
+            Ok(existing) => {
+                for known in swept.values_mut() {
+                    known.is_settled &= !known.holds.release(&existing);
+                }
+            }
+            Err(error) => self.record_backup_failure(&error),
+        }
+    }
+
+    /// Goes through the unreferenced copies of a group once. Returns whether it has found that there are none, except
+    /// for those that points hold.
+    async fn sweep_group(&mut self, group: GroupId, holds: &mut Holds) -> Result<bool, StepError> {
         let Transfers {
-            schedule, topology, ..
+            meta,
+            schedule,
+            topology,
+            ..
         } = self.transfers;
+        let began = meta.clock().now();
+        holds.begin_pass(began);
+        let mut has_reserved = false;
+        let mut left = None;
         let mut after = None;
         while (self.is_responsible)(group) {
             let page = schedule.unreferenced_copies(group, after).await?;
-            if page.is_empty() {
-                return Ok(after.is_none());
-            }
+            let Some(last) = page.last() else {
+                holds.end_pass(began, left);
+                return Ok(!has_reserved && left.is_none());
+            };
+            after = Some(last.copy.id);
             // In metadata from a backup, a reserved copy may hold the only bytes that are left of a version.
             let controls = topology.refresh().await?.controls();
             if controls.is_collector_off || controls.is_quiet {
                 break;
             }
-            let mut abandoned = Vec::new();
-            let mut freed: BTreeMap<String, Vec<RemoteCopy>> = BTreeMap::new();
-            for row in page {
-                after = Some(row.copy.id);
-                if row.is_freed {
-                    freed
-                        .entry(row.copy.tier.clone())
-                        .or_default()
-                        .push(row.copy);
-                } else if self.is_abandoned(&row) {
-                    abandoned.push(row.copy.id);
-                }
-            }
+            let (mut freed, reserved): (Vec<_>, Vec<_>) =
+                page.into_iter().partition(|row| row.is_freed);
+            has_reserved |= !reserved.is_empty();
+            let abandoned = reserved.iter().filter(|row| self.is_abandoned(row));
+            let abandoned: Vec<_> = abandoned.map(|row| row.copy.id).collect();
             schedule.free_copies(group, &abandoned).await?;
-            for (tier, copies) in freed {
-                let deleted = self.delete(&tier, &copies).await;
-                schedule.forget_copies(group, &deleted).await?;
-            }
+            freed.retain(|row| !holds.covers(row.since));
+            let earliest = self.delete_unheld(group, freed, holds).await?;
+            left = left.into_iter().chain(earliest).min();
         }
         Ok(false)
+    }
+
+    /// Deletes the freed copies that no point needs, and enters the others in `holds`. Returns the date of the earliest
+    /// one that is neither deleted nor held by a finished point.
+    async fn delete_unheld(
+        &mut self,
+        group: GroupId,
+        freed: Vec<UnreferencedCopy>,
+        holds: &mut Holds,
+    ) -> Result<Option<Timestamp>, StepError> {
+        let holders = match self.points.filter(|_| !freed.is_empty()) {
+            Some(points) => points.holders(group, &freed).await,
+            None => Ok(BTreeMap::new()),
+        };
+        let holders = match holders {
+            Ok(holders) => holders,
+            Err(error) => {
+                self.record_backup_failure(&error);
+                return Ok(freed.iter().map(|row| row.since).min());
+            }
+        };
+        let mut left = BTreeMap::new();
+        let mut unheld: BTreeMap<String, Vec<RemoteCopy>> = BTreeMap::new();
+        for UnreferencedCopy { copy, since, .. } in freed {
+            match holders.get(&copy.id) {
+                Some(CopyHolder::Point(number)) => holds.add(*number, since),
+                Some(CopyHolder::UnfinishedPoint) => {
+                    left.insert(copy.id, since);
+                }
+                None => {
+                    left.insert(copy.id, since);
+                    unheld.entry(copy.tier.clone()).or_default().push(copy);
+                }
+            }
+        }
+        for (tier, copies) in unheld {
+            let deleted = self.delete(&tier, &copies).await;
+            let schedule = &self.transfers.schedule;
+            schedule.forget_copies(group, &deleted).await?;
+            for id in &deleted {
+                left.remove(id);
+            }
+        }
+        Ok(left.into_values().min())
+    }
+
+    /// Records that the points cannot be read. The backup has its own findings for that.
+    fn record_backup_failure(&mut self, error: &io::Error) {
+        tracing::debug!(%error, "failed to read the backup, so freed copies stay in the cold tiers");
+        self.last_error = Some(format!("read the backup: {error}"));
     }
 
     fn is_abandoned(&self, reserved: &UnreferencedCopy) -> bool {
@@ -185,6 +283,8 @@ impl Pass<'_> {
             }
         }
         if let Some(reason) = last_error {
+            let now = self.transfers.meta.clock().monotonic();
+            self.transfers.tiers.record_fault(&reason, now);
             tracing::warn!(%reason, "failed to delete copies from a cold tier");
             self.last_error = Some(reason.to_string());
         }

@@ -6,15 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_engine::stored_bodies;
 use cairn_runtime::{Backoff, Metrics, Mutex, threads};
 use cairn_s3_client::{Bucket, ObjectSeries};
 use cairn_types::archive::RemoteCopy;
-use cairn_types::object::ObjectVersion;
 use sha2::{Digest, Sha256};
 
+use super::health::Health;
+
 pub(super) struct Tiers {
-    buckets: BTreeMap<String, Bucket>,
+    pub(super) buckets: BTreeMap<String, Bucket>,
+    pub(super) health: Health,
     /// Pause of each tier whose latest upload has failed.
     pauses: Mutex<HashMap<String, UploadPause>>,
     /// Ids of the copies that this process is uploading or committing.
@@ -38,7 +39,7 @@ pub(super) struct ActiveCopy {
 }
 
 /// Operation on a remote copy.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Operation {
     Archive,
     Restore,
@@ -47,17 +48,18 @@ pub(super) enum Operation {
 
 /// Failure of an operation on a remote copy.
 #[derive(Debug, thiserror::Error)]
-#[error("{} copy {} in tier {}: {reason}", .operation.name(), name_of(.copy), .copy.tier)]
+#[error("{} copy {} in tier {}: {reason}", .operation.name(), .copy.name(), .copy.tier)]
 pub(crate) struct TierError {
     operation: Operation,
-    copy: RemoteCopy,
-    reason: io::Error,
+    pub(super) copy: RemoteCopy,
+    pub(super) reason: io::Error,
 }
 
 impl Tiers {
     pub(super) fn new(buckets: BTreeMap<String, Bucket>, metrics: Metrics) -> Self {
         Self {
             buckets,
+            health: Health::default(),
             pauses: Mutex::default(),
             active: Mutex::default(),
             metrics,
@@ -66,13 +68,8 @@ impl Tiers {
 
     /// Returns the objects that hold a copy. Fails if this process has no tier of that name.
     pub(super) fn series(&self, copy: &RemoteCopy) -> io::Result<ObjectSeries<'_>> {
-        let bucket = self.buckets.get(&copy.tier).ok_or_else(|| {
-            let tier = &copy.tier;
-            io::Error::other(format!(
-                "the tier is not configured: set tiers.{tier}.url and its keys with `cairn admin config set`"
-            ))
-        })?;
-        Ok(ObjectSeries::new(bucket, name_of(copy)))
+        let bucket = bucket_of(&self.buckets, &copy.tier)?;
+        Ok(ObjectSeries::new(bucket, copy.name()))
     }
 
     pub(super) fn activate(self: &Arc<Self>, id: u128) -> ActiveCopy {
@@ -105,11 +102,22 @@ impl Tiers {
         self.pauses.lock().remove(tier);
     }
 
-    pub(super) fn count_bytes(&self, tier: &str, operation: Operation, len: u64) {
+    /// Records a transfer of `len` bytes that has succeeded.
+    pub(super) fn record_transfer(&self, tier: &str, operation: Operation, len: u64) {
+        self.health.record_success(tier, operation);
         let labels = [("tier", tier), ("operation", operation.name())];
         self.metrics
             .counter("cairn_tier_bytes_total", &labels)
             .inc_by(len);
+    }
+
+    /// Records a failure of the tier itself, unless the tier is not configured. Other findings report that.
+    pub(super) fn record_fault(&self, error: &TierError, now: Duration) {
+        let tier = &error.copy.tier;
+        if self.buckets.contains_key(tier) {
+            self.health
+                .record_failure(tier, error.operation, &error.reason, now);
+        }
     }
 
     pub(super) fn count_failure(&self, error: &TierError) {
@@ -147,20 +155,19 @@ impl Operation {
     }
 }
 
-/// Returns the length of a version's remote copy in bytes.
-pub(super) fn copy_len(version: &ObjectVersion) -> u64 {
-    stored_bodies(version)
-        .iter()
-        .map(|body| body.stored_len)
-        .sum()
+/// Returns the bucket of a tier. Fails if the tier is not configured.
+pub(super) fn bucket_of<'a>(
+    buckets: &'a BTreeMap<String, Bucket>,
+    tier: &str,
+) -> io::Result<&'a Bucket> {
+    buckets.get(tier).ok_or_else(|| {
+        io::Error::other(format!(
+            "the tier is not configured: set tiers.{tier}.url and its keys with `cairn admin config set`"
+        ))
+    })
 }
 
 /// Adds bytes to the digest of a copy, on a thread that may block.
 pub(super) async fn hash(digest: Sha256, bytes: Bytes) -> io::Result<Sha256> {
     Ok(threads::spawn_blocking(move || digest.chain_update(bytes)).await?)
-}
-
-/// Returns the name of a copy in its tier.
-fn name_of(copy: &RemoteCopy) -> String {
-    format!("{:032x}", copy.id)
 }

@@ -3,7 +3,7 @@
 use cairn_types::id::{BucketId, UploadId};
 use cairn_types::lock::ObjectLock;
 use cairn_types::namespace::data::{
-    KeyHistory, LifecycleQuery, LifecycleView, ObjectSummary, ScheduledKey, UnreferencedCopy,
+    ArchivedVersion, KeyHistory, LifecycleQuery, LifecycleView, ObjectSummary, ScheduledKey, UnreferencedCopy,
     VersionSummary,
 };
 use cairn_types::time::Timestamp;
@@ -16,7 +16,7 @@ use crate::proto;
 use crate::proto::Empty;
 use crate::proto::key_history::OpenUpload;
 use crate::proto::lifecycle_query::{self, CopiesQuery, DueQuery, HistoryQuery};
-use crate::proto::lifecycle_view::{self, Copies, DueKey, DueKeys, Scans};
+use crate::proto::lifecycle_view::{self, ArchivedPage, Copies, DueKey, DueKeys, Scans};
 use crate::settings::{legal_hold, legal_hold_number};
 
 impl From<&LifecycleQuery> for proto::LifecycleQuery {
@@ -42,6 +42,7 @@ impl From<&LifecycleQuery> for proto::LifecycleQuery {
             LifecycleQuery::UnreferencedCopies { after } => Kind::UnreferencedCopies(CopiesQuery {
                 after: after.map(bits_128),
             }),
+            LifecycleQuery::ArchivedVersions { from } => Kind::ArchivedVersionsFrom(from.clone()),
         };
         Self { kind: Some(kind) }
     }
@@ -70,6 +71,7 @@ impl TryFrom<proto::LifecycleQuery> for LifecycleQuery {
                 after: BucketId::new(after),
             },
             Kind::Scans(Empty {}) => Self::Scans,
+            Kind::ArchivedVersionsFrom(from) => Self::ArchivedVersions { from },
             Kind::UnreferencedCopies(CopiesQuery { after }) => Self::UnreferencedCopies {
                 after: after
                     .map(|id| at("unreferenced_copies.after").bits_128(&id))
@@ -96,6 +98,12 @@ impl From<&LifecycleView> for proto::LifecycleView {
             LifecycleView::UnreferencedCopies(copies) => Kind::UnreferencedCopies(Copies {
                 copies: encode_all(copies),
             }),
+            LifecycleView::ArchivedVersions { versions, next } => {
+                Kind::ArchivedVersions(ArchivedPage {
+                    versions: encode_all(versions),
+                    next: next.clone(),
+                })
+            }
         };
         Self { kind: Some(kind) }
     }
@@ -115,6 +123,10 @@ impl TryFrom<proto::LifecycleView> for LifecycleView {
             }
             Kind::Scans(page) => Self::Scans(page.buckets.into_iter().map(BucketId::new).collect()),
             Kind::UnreferencedCopies(page) => Self::UnreferencedCopies(decode_all(page.copies)?),
+            Kind::ArchivedVersions(page) => Self::ArchivedVersions {
+                versions: decode_all(page.versions)?,
+                next: page.next,
+            },
         })
     }
 }
@@ -269,6 +281,37 @@ impl TryFrom<proto::UnreferencedCopy> for UnreferencedCopy {
             copy: Field::new("UnreferencedCopy", "copy").decode(message.copy)?,
             is_freed: message.is_freed,
             since: Timestamp::from_millis(message.since_ms),
+        })
+    }
+}
+
+impl From<&ArchivedVersion> for proto::ArchivedVersion {
+    fn from(archived: &ArchivedVersion) -> Self {
+        Self {
+            bucket: archived.bucket.get(),
+            key: archived.key.as_str().to_owned(),
+            version: version_id_bytes(archived.version),
+            is_null: archived.is_null,
+            copy: Some((&archived.copy).into()),
+            stored_len: archived.stored_len,
+            is_restored: archived.is_restored,
+        }
+    }
+}
+
+impl TryFrom<proto::ArchivedVersion> for ArchivedVersion {
+    type Error = DecodeError;
+
+    fn try_from(message: proto::ArchivedVersion) -> Result<Self, DecodeError> {
+        let at = |name| Field::new("ArchivedVersion", name);
+        Ok(Self {
+            bucket: BucketId::new(message.bucket),
+            key: at("key").object_key(&message.key)?,
+            version: version_id(at("version"), &message.version)?,
+            is_null: message.is_null,
+            copy: at("copy").decode(message.copy)?,
+            stored_len: message.stored_len,
+            is_restored: message.is_restored,
         })
     }
 }

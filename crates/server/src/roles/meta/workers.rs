@@ -6,6 +6,7 @@ use anyhow::Result;
 use cairn_meta::Meta;
 use cairn_runtime::Tasks;
 use cairn_startup::clients::Clients;
+use cairn_startup::workers::WorkerParts;
 use cairn_workers::{CallRecoder, IsResponsible, Planner};
 
 use crate::roles::Process;
@@ -52,7 +53,11 @@ pub(super) fn start_workers(
                 None => Box::pin(async { Err("the node is closed".to_owned()) }),
             },
         );
-    let recoder = recoder.with_peers(meta.node(), call);
-    clients.start_workers(config, recoder, &process.remotes, is_responsible, tasks);
+    let parts = WorkerParts {
+        recoder: recoder.with_peers(meta.node(), call),
+        keys: process.secrets.ring().cloned(),
+        is_responsible,
+    };
+    clients.start_workers(config, parts, &process.remotes, tasks);
     Ok(())
 }

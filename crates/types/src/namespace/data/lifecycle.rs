@@ -11,6 +11,8 @@
 //! The worker then sends a [`KeyDecision`] with the actions that are due and the time of the next one. A key
 //! without versions and uploads leaves the schedule.
 
+use bytes::Bytes;
+
 use super::VersionTarget;
 use crate::archive::{RemoteCopy, RestoreState};
 use crate::id::{BucketId, UploadId, VersionId};
@@ -186,6 +188,12 @@ pub enum LifecycleQuery {
         /// Last id of the previous page; `None` for the first page.
         after: Option<u128>,
     },
+    /// Page of the archived versions of all buckets. All pages together read every version of the group, unless it
+    /// has no archived one.
+    ArchivedVersions {
+        /// Position from the previous page; empty for the first page.
+        from: Bytes,
+    },
 }
 
 /// Result of the [`LifecycleQuery`] of the same name.
@@ -201,6 +209,13 @@ pub enum LifecycleView {
     BucketWithUploads(Option<BucketId>),
     /// Page of copies; empty after the last page.
     UnreferencedCopies(Vec<UnreferencedCopy>),
+    /// Page of archived versions.
+    ArchivedVersions {
+        /// Versions of the page, which may be none.
+        versions: Vec<ArchivedVersion>,
+        /// Position of the next page; `None` after the last one.
+        next: Option<Bytes>,
+    },
 }
 
 /// Entry of the schedule, which is sorted by these fields.
@@ -266,4 +281,23 @@ pub struct UnreferencedCopy {
     pub is_freed: bool,
     /// Time at which the copy was reserved or freed.
     pub since: Timestamp,
+}
+
+/// Version whose bytes are in a cold tier.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ArchivedVersion {
+    /// Bucket of the version.
+    pub bucket: BucketId,
+    /// Key of the version.
+    pub key: ObjectKey,
+    /// Id of the version; the null version has one too.
+    pub version: VersionId,
+    /// Whether this is the null version.
+    pub is_null: bool,
+    /// Place of the bytes.
+    pub copy: RemoteCopy,
+    /// Length of the copy in bytes.
+    pub stored_len: u64,
+    /// Whether a temporary copy on the disks makes the version readable.
+    pub is_restored: bool,
 }

@@ -1,0 +1,117 @@
+//! Probes of the cold tiers, and the publication of the failures that this process sees.
+
+use std::time::Duration;
+
+use cairn_census::tiers::{TierFailure, TierState};
+use cairn_cluster_client::{Changes, MutateError, WorkRecords};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job};
+use cairn_types::id::GroupId;
+use futures::future::join_all;
+
+use super::Transfers;
+use crate::IsResponsible;
+
+/// Interval at which due probes and new failures are noticed.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Pause after the metadata has failed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Name that a probe reads. No such object exists, so only a server that has the bucket and accepts the key returns
+/// `NoSuchKey`.
+const PROBE_NAME: &str = "probe";
+
+/// Work of one process on the health of the tiers.
+struct Prober<'a> {
+    transfers: &'a Transfers,
+    records: WorkRecords,
+    /// Name of this metadata node.
+    node: &'a str,
+    /// Records as of the last change of the root group; `None` if they must be read again.
+    state: Option<TierState>,
+}
+
+/// Probes the tiers that are in use, and keeps the record of this node's failures up to date. Ends only if the process
+/// has no tier.
+pub(super) async fn run(transfers: &Transfers, is_responsible: &IsResponsible, node: &str) {
+    let mut prober = Prober {
+        transfers,
+        records: WorkRecords::new(transfers.meta.clone()),
+        node,
+        state: None,
+    };
+    let mut job = Job::new(
+        "probe the cold tiers",
+        Interval::ScaledBeat(CHECK_INTERVAL),
+        Changes::new(&transfers.meta),
+        DiskNeed::None,
+    )
+    .with_retry_delay(RETRY_INTERVAL)
+    .at_once();
+    loop {
+        let mut run = job.due().await;
+        if job.groups().take(GroupId::ROOT) {
+            prober.state = None;
+        }
+        let is_root_leader = is_responsible(GroupId::ROOT);
+        match run.perform(prober.advance(is_root_leader)).await {
+            Ok(_) if transfers.tiers.buckets.is_empty() => return,
+            Ok(false) => run.skip(),
+            Ok(true) => {
+                if let Some(failure) = prober.failures().first() {
+                    run.fail_because(&failure.reason);
+                    job.wait_next(Interval::ScaledBeat(CHECK_INTERVAL));
+                }
+            }
+            Err(error) => tracing::debug!(%error, "failed to record the state of the cold tiers"),
+        }
+    }
+}
+
+impl Prober<'_> {
+    /// Sends the probes that are due, and publishes a change of the failures. Returns whether any probe was due.
+    async fn advance(&mut self, is_root_leader: bool) -> Result<bool, MutateError> {
+        let state = match self.state.take() {
+            Some(state) => state,
+            None => TierState::load(&self.records).await?,
+        };
+        let has_probed = self.probe(&state, is_root_leader).await;
+        let failures = self.failures();
+        let published = state.failures.get(self.node).map_or(&[][..], Vec::as_slice);
+        if failures == published {
+            self.state = Some(state);
+        } else {
+            TierState::store_failures(&self.records, self.node, &failures).await?;
+        }
+        Ok(has_probed)
+    }
+
+    async fn probe(&self, state: &TierState, is_root_leader: bool) -> bool {
+        let Transfers {
+            meta,
+            tiers,
+            topology,
+            ..
+        } = self.transfers;
+        let clock = meta.clock();
+        let in_use = state.counts_in_use(&topology.current());
+        let mut probes = Vec::new();
+        for (name, bucket) in &tiers.buckets {
+            if in_use.iter().all(|counts| counts.tier != *name) {
+                tiers.health.forget_outage(name);
+            } else if (tiers.health).is_probe_due(name, is_root_leader, clock.monotonic()) {
+                probes.push(async move {
+                    let error = bucket.get(PROBE_NAME).await.err();
+                    let health = &tiers.health;
+                    health.record_probe(name, error.as_ref(), clock.monotonic());
+                });
+            }
+        }
+        !join_all(probes).await.is_empty()
+    }
+
+    fn failures(&self) -> Vec<TierFailure> {
+        let now = self.transfers.meta.clock().monotonic();
+        self.transfers.tiers.health.failures(now)
+    }
+}
