@@ -84,7 +84,7 @@ pub struct RestoreProgress {
     pub seconds_left: Option<u64>,
     /// Reason why the work waits or will have to, with the remedy.
     pub obstacle: Option<String>,
-    /// Number of blobs that the backup lacks. Known only at the end.
+    /// Number of blobs that the backup lacks, and of archived versions that their tiers have lost. Known only at the end.
     pub missing_blobs: u64,
     /// Differences from the original, one sentence each.
     pub notes: Vec<String>,

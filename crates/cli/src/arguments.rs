@@ -315,7 +315,8 @@ pub(crate) enum AdminCommand {
     /// List damaged objects and leftover shards.
     ///
     /// A shard is the part of an object that is on one disk. Lists the versions that lack shards, and the shards
-    /// that belong to no version. Changes nothing. Exits with 2 if shards are missing.
+    /// that belong to no version. Also compares the cold tiers with the metadata, at one request for each 1,000
+    /// objects. Changes no data. Exits with 2 if shards or archived objects are missing, or a tier fails.
     Fsck(operator::census::FsckArguments),
     /// Show what the loss of disks, nodes or zones would do.
     ///

@@ -18,15 +18,18 @@
 //! - `keeper` follows the record in one process, and adopts agreed pins on the leader.
 //! - `change` checks, tries and stores an operator's change.
 //! - `report` lists the settings for an operator.
+//! - `restored` reads the settings of a store that is being restored.
 
 mod change;
 mod keeper;
 mod record;
 mod report;
+mod restored;
 mod storage;
 mod view;
 
 pub use change::{Change, ChangeOutcome, Trial};
+pub use restored::restored_config;
 pub use keeper::{Keeper, KeeperParts, ProcessKind, RunningParts};
 pub use report::{PinLocation, SettingRow, SettingsReport, Source};
 pub use view::{NodeViews, PinView, SettingsView};

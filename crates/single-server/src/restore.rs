@@ -148,7 +148,11 @@ async fn fill(
 ) -> Result<u64> {
     let clients = &roles.clients;
     clients.wait_for_format().await;
-    let job = clients.restore_job(config, secrets.ring(), &roles.consumer_tasks)?;
+    let mut job = clients.restore_job(config, secrets.ring(), &roles.consumer_tasks)?;
+    match Box::pin(clients.restored_tiers(config, secrets)).await {
+        Ok(tiers) => job.tiers = tiers,
+        Err(error) => show(&format!("Cannot use the cold tiers here: {error:#}.")),
+    }
     let missing = job.run_on_server(show).await?;
     let deadline = clients.context.clock.monotonic() + COPIES_TIMEOUT;
     loop {

@@ -1,17 +1,23 @@
 //! Parts of a restore of everything that a single server and the roles of a cluster share.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use anyhow::{Context, Result};
 use cairn_backup::points::PointListing;
 use cairn_backup::restore::{RestoreJob, RestoreSource, last_restore};
 use cairn_config::Config;
-use cairn_config::store_wide::RETENTION;
+use cairn_config::store_wide::{Area, RETENTION};
 use cairn_crypto::KeyRing;
 use cairn_engine::{Dependencies, Engine};
 use cairn_runtime::{Metrics, Tasks, process};
+use cairn_s3_client::Bucket;
+use cairn_settings::restored_config;
 
 use crate::clients::Clients;
+use crate::clients::remotes::{self, Remotes};
+use crate::keys::master_key::Secrets;
+use crate::services::Services;
 use crate::settings::{self, backup};
 use crate::workers::patient_limits;
 
@@ -77,7 +83,22 @@ impl Clients {
         is_quiet && (last_restore(&self.meta).await).is_some_and(|restore| restore.is_running)
     }
 
-    /// Creates the job of a restore, with an engine of its own whose tasks run in `tasks`.
+    /// Returns the cold tiers that a single server will have after its restore. Sends no request to them.
+    ///
+    /// # Errors
+    /// When their settings cannot be read or used on this machine.
+    pub async fn restored_tiers(
+        &self,
+        config: &Config,
+        secrets: &Secrets,
+    ) -> Result<BTreeMap<String, Bucket>> {
+        let cluster = self.topology.current().topology().cluster;
+        let keys = Services::new(self, config, secrets, &Remotes::default(), cluster, None).keys;
+        let restored = restored_config(config, Area::Tiers, self.meta.clone(), keys).await;
+        remotes::tiers(&restored.map_err(anyhow::Error::msg)?)
+    }
+
+    /// Creates the job of a restore, without cold tiers, and with an engine of its own whose tasks run in `tasks`.
     ///
     /// # Errors
     /// When the engine's threads cannot be started.
@@ -110,6 +131,7 @@ impl Clients {
                 let location = backup::location(&section)?;
                 Ok(location.context("the place has no name")?.open())
             }),
+            tiers: BTreeMap::new(),
         })
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! [`Inspector`] first takes a `survey` of all groups and nodes, and then adds what the coordinator has recorded.
 //! Both steps call checks, which are grouped by subject: `alerts`, `backup`, `buckets`, `disks`, `feeds`, `keys`,
-//! `metadata`, `processes`, `redundancy`, `settings` and `writes`. `unchecked` reports the parts that could not be collected.
+//! `metadata`, `processes`, `redundancy`, `settings`, `tiers` and `writes`. `unchecked` reports the parts that could not be collected.
 //!
 //! A new finding needs a check in the module of its subject, a row of `FindingKind`, one in the table of
 //! `cairn_admin_api::status::advice`, and one in `docs/operate/monitoring.md`.
@@ -20,6 +20,7 @@ pub mod processes;
 pub mod redundancy;
 mod settings;
 mod survey;
+mod tiers;
 mod unchecked;
 pub mod writes;
 

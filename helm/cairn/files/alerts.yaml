@@ -36,10 +36,16 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk {{ or $labels.path $labels.disk }}{{ if ne $labels.node `dev` }} of {{ $labels.node }}{{ end }} is missing or has failed. `cairn admin status` shows how to replace it."
+      - alert: CairnTierFailing
+        expr: max by (namespace, job) (cairn_cluster_problems{job="cairn",kind="tier-failing"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: A cold tier fails, so archived objects may not be restorable. `cairn admin status` has the tier and the cause.
       # Leaves out the disks that CairnDiskUnavailable names.
       - alert: CairnProblem
         expr: >-
-          max by (namespace, job, kind) (cairn_cluster_problems{job="cairn",kind!~"no-gateway|no-leader|no-write-quorum|writes-refused|unreadable-blobs|meta-disk-full|replicas-differ|master-key"}) > 0
+          max by (namespace, job, kind) (cairn_cluster_problems{job="cairn",kind!~"no-gateway|tier-failing|no-leader|no-write-quorum|writes-refused|unreadable-blobs|meta-disk-full|replicas-differ|master-key"}) > 0
           unless on (namespace, job, kind)
           (cairn_cluster_problems{job="cairn",kind=~"disk-missing|disk-out-of-service"} and on (namespace, job) cairn_cluster_disk_unavailable{job="cairn"})
         for: 2m
@@ -51,7 +57,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} versions cannot be read. Bring back nodes and disks, and wipe none. `cairn admin fsck` names the objects."
+          summary: "{{ $value }} versions cannot be read. Bring back nodes, disks and cold tiers, and wipe none. `cairn admin fsck` names the objects."
       - alert: CairnUnderReplicated
         expr: max by (namespace, job) (cairn_cluster_under_replicated_versions{job="cairn"}) > 0
         for: 6h

@@ -30,6 +30,16 @@ tests:
         eval_time: 3m
         exp_samples: [{labels: '{alertname="CairnNoGateway",severity="critical"}', value: 1}]
 
+  - name: a failing cold tier raises one alert
+    interval: 1m
+    input_series:
+      - {series: 'cairn_cluster_problems{job="cairn",instance="a",kind="tier-failing"}', values: 1x7}
+      - {series: 'cairn_cluster_problems{job="cairn",instance="b",kind="tier-failing"}', values: 1x7}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{alertname="CairnTierFailing",severity="critical"}', value: 1}]
+
   - name: a process is named by its pod, or else by its address
     interval: 1m
     input_series:

@@ -262,6 +262,8 @@ kinds! {
     EncryptionDiffers = "encryption-differs", WARNING;
     /// The metadata nodes differ in their tiers, or one lacks the tier of a storage class.
     TierMissing = "tier-missing", WARNING;
+    /// A cold tier that is in use does not respond, rejects requests, or cannot return its copies.
+    TierFailing = "tier-failing", PROBLEM;
     /// A target, a destination or a log bucket does not accept its entries.
     ConsumerFailing = "consumer-failing", WARNING;
     /// Notifications or replication are far behind, without an error.

@@ -7,6 +7,7 @@ pub mod affected;
 mod cursor;
 pub mod outlook;
 pub mod strays;
+pub mod tiers;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -138,10 +139,13 @@ pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, Ch
     steps::run(&mut count, time_limit).await?;
     let end = match count.pause() {
         Some(paused) => paused,
-        None => StepEnd::Finished {
-            totals: read_totals(&buckets, bucket.as_deref()).await?,
-            now_ms: clock.now().as_millis(),
-        },
+        None => {
+            count.add_archived().await?;
+            StepEnd::Finished {
+                totals: read_totals(&buckets, bucket.as_deref()).await?,
+                now_ms: clock.now().as_millis(),
+            }
+        }
     };
     Ok(Step {
         tally: count.tally,
@@ -178,6 +182,26 @@ impl Count<'_> {
         for start in starts {
             let scan = surveyor.scan_from(topology.current(), start);
             self.scans.push(scan.following(topology.clone()));
+        }
+        Ok(())
+    }
+
+    /// Adds the versions that the last comparison of the cold tiers has found lost.
+    async fn add_archived(&mut self) -> Result<(), ChangeError> {
+        let state = tiers::load(self.admin).await?.unwrap_or_default();
+        let only = self.bucket.map(|bucket| bucket.bucket.get());
+        let is_counted = |bucket: u64| only.is_none_or(|only| only == bucket);
+        for tier in state.tiers() {
+            for (&bucket, &losses) in &tier.buckets {
+                if is_counted(bucket) {
+                    self.tally.add_archived(bucket, losses);
+                }
+            }
+            for lost in &tier.lost {
+                if is_counted(lost.bucket) {
+                    self.namer.add_archived(&tier.counts.tier, lost).await?;
+                }
+            }
         }
         Ok(())
     }

@@ -1,6 +1,8 @@
-//! `scrub`: progress of the verification of disks and metadata, and its controls.
+//! `scrub`: progress of the verification of disks, metadata and cold tiers, and its controls.
 
 use cairn_admin_api::{ChangeError, json};
+use cairn_census::tiers::{TierCounts, TierState};
+use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::shards::DiskSummary;
 use cairn_status::inspect::metadata::query::query_meta_nodes;
 use cairn_status::inspect::metadata::scrub::{self, MetaScrub};
@@ -12,6 +14,7 @@ use futures::future::{join, join_all};
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
+use super::census::tiers;
 
 /// Path of the endpoint that returns the [`ScrubStatus`].
 pub const STATUS_PATH: &str = "/admin/v1/scrub";
@@ -46,6 +49,21 @@ pub struct ScrubStatus {
     pub disks: Vec<DiskScrub>,
     /// All metadata nodes.
     pub metadata: Vec<MetaScrub>,
+    /// Cold tiers that are in use.
+    #[serde(default)]
+    pub tiers: Vec<TierScrub>,
+}
+
+/// Last comparison of one cold tier with the metadata.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct TierScrub {
+    /// Name and totals.
+    #[serde(flatten)]
+    pub counts: TierCounts,
+    /// End of the comparison, since 1970; `None` if there was none.
+    pub last_finished_ms: Option<u64>,
+    /// Latest request when the comparison began; 0 if there was none.
+    pub served_request_ms: u64,
 }
 
 /// Activity of the scrub on one disk.
@@ -94,7 +112,7 @@ pub struct DiskScrub {
 }
 
 impl ScrubStatus {
-    /// Returns the bytes that are left and the bytes in all, until every reachable disk and metadata node has
+    /// Returns the bytes that are left and the bytes in all, until every tier, reachable disk and metadata node has
     /// finished a pass that began after the request at `requested_ms`. Returns `None` once all have.
     pub fn remaining(&self, requested_ms: u64) -> Option<(u64, u64)> {
         let is_scrubbed =
@@ -118,6 +136,9 @@ impl ScrubStatus {
             let done_bytes = if node.is_running { node.done_bytes } else { 0 };
             add(node.served_request_ms, done_bytes, node.total_bytes);
         }
+        for tier in &self.tiers {
+            add(tier.served_request_ms, 0, 0);
+        }
         is_pending.then_some((left, total))
     }
 
@@ -130,6 +151,7 @@ impl ScrubStatus {
                 || disk.is_unconfirmed
                 || disk.state == ScrubActivity::Unreachable
         }) || nodes.any(|node| node.damage.is_some() || !node.is_reachable)
+            || self.tiers.iter().any(|tier| !tier.counts.is_whole())
     }
 
     /// Returns whether the pass that was requested in the state `before` has found damage, repaired or not.
@@ -156,12 +178,25 @@ pub(crate) async fn show(admin: &Admin) -> Result<ScrubStatus, ChangeError> {
     let mut disks = disks.concat();
     disks.sort_by(|one, other| (&one.node, &one.path).cmp(&(&other.node, &other.path)));
     let controls = layout.controls();
+    let of_tiers = tiers::load(admin).await?;
     Ok(ScrubStatus {
         period_ms: controls.scrub_period_ms,
         requested_ms: controls.scrub_requested.map(Timestamp::as_millis),
         disks,
         metadata: scrub::all(&metadata),
+        tiers: of_tiers.map_or_else(Vec::new, |state| tier_scrubs(&state, &layout)),
     })
+}
+
+fn tier_scrubs(state: &TierState, layout: &Layout) -> Vec<TierScrub> {
+    let report = state.report.as_ref();
+    let in_use = state.counts_in_use(layout).into_iter();
+    let scrubs = in_use.map(|counts| TierScrub {
+        counts,
+        last_finished_ms: report.map(|report| report.finished_ms),
+        served_request_ms: report.map_or(0, |report| report.scrub_request_ms),
+    });
+    scrubs.collect()
 }
 
 pub(crate) async fn change(admin: &Admin, change: ScrubChange) -> Result<ScrubStatus, ChangeError> {

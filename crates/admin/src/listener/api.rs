@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::messages::{BODY_LIMIT, admit, read_signed_body};
 use super::stop::{self, StopCall};
 use super::users::{self, Change};
-use crate::commands::census::{self, outlook, strays};
+use crate::commands::census::{self, outlook, strays, tiers};
 use crate::commands::feeds::{self, cursor, limits};
 use crate::commands::keys::{self, reseal};
 use crate::commands::{
@@ -255,6 +255,7 @@ endpoints! {
         ConfirmClock = clock::CONFIRM_PATH => clock::confirm(admin, read(body)?),
         CensusStep = census::STEP_PATH => census::step(admin, read(body)?),
         FsckStep = strays::STEP_PATH => strays::step(admin, read(body)?),
+        CompareTiers = tiers::PATH => tiers::compare(admin, read(body)?),
         WhatIf = outlook::PATH => outlook::outlook(admin, read(body)?),
         Convert = convert::PATH => convert::run(admin, read(body)?),
         AddDisk = disks::ADD_PATH => disks::add(admin, read(body)?),

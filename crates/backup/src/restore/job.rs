@@ -2,13 +2,16 @@
 //!
 //! The installed metadata refers to blobs in placement groups that no longer exist. `transfer` replaces each by a new
 //! blob with the same bytes. So the metadata itself shows what is left to do, and the job can be interrupted anywhere,
-//! or run twice at once. `pools` waits for the new disks, `meter` estimates the rest, and `ending` clears up.
+//! or run twice at once. `pools` waits for the new disks, `meter` estimates the rest, `tiers` checks the
+//! archived versions, and `ending` clears up.
 
 mod ending;
 mod meter;
 mod pools;
+mod tiers;
 mod transfer;
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +23,7 @@ use cairn_crypto::KeyRing;
 use cairn_engine::Engine;
 use cairn_meta::BackupStore;
 use cairn_runtime::Backoff;
+use cairn_s3_client::Bucket;
 use cairn_types::id::GroupId;
 use cairn_workers::IsResponsible;
 use futures::future::BoxFuture;
@@ -62,6 +66,8 @@ pub struct RestoreJob {
     pub configured_place: String,
     /// Access to both places.
     pub open_place: OpenPlace,
+    /// Cold tiers of the restored store, by name. They are only listed.
+    pub tiers: BTreeMap<String, Bucket>,
 }
 
 impl RestoreJob {

@@ -62,6 +62,7 @@ async fn point_comes_back_on_new_disks_as_a_quiet_store() {
         keys: Some(keys),
         configured_place: String::new(),
         open_place: Box::new(|path: &str| Ok(Location::Directory(path.into()).open())),
+        tiers: std::collections::BTreeMap::new(),
     };
     let with_wrong_key = job(KeyRing::new(vec![MasterKey::generate()]));
     let failure = with_wrong_key.run_on_server(|_| {}).await.unwrap_err();

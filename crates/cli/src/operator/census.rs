@@ -2,6 +2,7 @@
 
 pub(super) mod count;
 pub(super) mod text;
+pub(super) mod tiers;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -73,8 +74,10 @@ pub(super) fn run(cli: &Cli, arguments: &CensusArguments) -> Result<ExitCode> {
     Ok(exit_code(census.counts.under_replicated_versions == 0))
 }
 
-/// Lists the versions that lack shards, and the shards that lack a version.
+/// Lists the versions that lack shards or their copies in cold tiers, and the shards that lack a version.
 pub(super) fn fsck(cli: &Cli, arguments: &FsckArguments) -> Result<ExitCode> {
+    // The count includes the result. The disks are checked even if the metadata cannot store the request.
+    let compared = tiers::compare(cli);
     let (census, affected) = count("fsck", cli, Scope::default(), Some(arguments.limit))?;
     let mut search = StraySearch::new(arguments.limit);
     let progress = |left: &u64| {
@@ -87,14 +90,14 @@ pub(super) fn fsck(cli: &Cli, arguments: &FsckArguments) -> Result<ExitCode> {
         })
     };
     Driver::new("fsck").run(async || Ok(search.step(&cli.api).await?), progress)?;
-    let report = FsckReport::new(census, affected, search.strays);
+    let report = FsckReport::new(census, affected, search.strays, compared);
     if cli.json {
         cli.print(&report, String::new)?;
     } else {
         let status = fetch(cli)?;
         cli.print(&report, || FsckText(&report, &status).to_string())?;
     }
-    Ok(exit_code(report.counts.is_whole()))
+    Ok(exit_code(report.is_whole()))
 }
 
 /// Shows the effects of a loss.

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use cairn_admin::scrub::{
-    CHANGE_PATH, DiskScrub, STATUS_PATH, ScrubActivity, ScrubChange, ScrubStatus,
+    CHANGE_PATH, DiskScrub, STATUS_PATH, ScrubActivity, ScrubChange, ScrubStatus, TierScrub,
 };
 use cairn_admin_api::status::ClusterStatus;
 use cairn_admin_api::units::{Seconds, Size, Time};
@@ -13,6 +13,7 @@ use cairn_runtime::millis;
 use cairn_status::inspect::metadata::scrub::MetaScrub;
 use clap::Subcommand;
 
+use super::census::tiers;
 use super::progress::{Progress, Unit};
 use super::wait::WaitArguments;
 use super::{Cli, exit_code, fetch, request};
@@ -20,12 +21,12 @@ use crate::text::Table;
 
 #[derive(Debug, Clone, Copy, Subcommand)]
 pub(crate) enum ScrubCommand {
-    /// Show the progress on each disk and copy of the metadata (the default).
+    /// Show the progress on each disk, copy of the metadata and cold tier (the default).
     ///
     /// Exits with 2 if damage is not repaired yet, if a disk that had damage is not verified yet, or if something
     /// is unreachable.
     Status,
-    /// Start checking all disks and copies of the metadata now.
+    /// Start checking all disks, copies of the metadata and cold tiers now.
     ///
     /// The check runs as fast as `cairn admin repair share` allows. With --wait, exits with 2 if it has found
     /// damage, or if something is unreachable.
@@ -134,6 +135,13 @@ fn metadata_line(scrub: &MetaScrub, store: &ClusterStatus) -> String {
     format!("{name}: {}", parts.join("; "))
 }
 
+fn tier_line(scrub: &TierScrub) -> String {
+    match scrub.last_finished_ms {
+        Some(time) => format!("{}; as of {}", tiers::line(&scrub.counts), Time(time)),
+        None => format!("tier {}: not compared yet", scrub.counts.tier),
+    }
+}
+
 /// Returns the text of the scrub's state. `store` has the names and states of the disks.
 fn status_text(status: &ScrubStatus, store: &ClusterStatus) -> String {
     let path = |scrub: &DiskScrub| match store.disk(scrub.disk) {
@@ -169,6 +177,7 @@ fn status_text(status: &ScrubStatus, store: &ClusterStatus) -> String {
     [table]
         .into_iter()
         .chain(nodes)
+        .chain(status.tiers.iter().map(tier_line))
         .collect::<Vec<_>>()
         .join("\n")
 }

@@ -76,7 +76,7 @@ pub const TABLE: &[MetricRow] = &[
     ),
     gauge(
         "cairn_cluster_unreadable_versions",
-        "Versions that have lost more shards than they have parity shards, by the last census",
+        "Versions that have lost more shards than they have parity shards, or their copy in a cold tier, by the last census",
     ),
     gauge(
         "cairn_cluster_census_time_seconds",

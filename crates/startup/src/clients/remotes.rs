@@ -129,6 +129,11 @@ impl Remotes {
         self.places.get().shared
     }
 
+    /// Returns the present cold tiers, by name.
+    pub fn tiers(&self) -> BTreeMap<String, Bucket> {
+        self.places.get().tiers
+    }
+
     /// Replaces the clients of an area by those of `config`, and restarts the work that depends on them. After an error,
     /// the former clients stay.
     pub(crate) async fn replace(&self, area: Area, config: Config) -> Result<()> {
@@ -171,7 +176,7 @@ pub(crate) fn alerts(config: &Config) -> Result<Channels> {
     }
 }
 
-fn tiers(config: &Config) -> Result<BTreeMap<String, Bucket>> {
+pub(crate) fn tiers(config: &Config) -> Result<BTreeMap<String, Bucket>> {
     let tiers = config.tiers.iter();
     tiers
         .map(|(name, settings)| Ok((name.clone(), bucket(settings)?)))

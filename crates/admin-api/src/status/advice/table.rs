@@ -170,6 +170,8 @@ rows! {
         "New objects may be stored unencrypted.";
     TierMissing => SERVING, "Cold tier not configured",
         "Some objects are neither moved to the tier nor restored from it.";
+    TierFailing => SERVING, "Cold tier failing",
+        "Archived objects may not be restorable, and objects that are due for the tier stay on the disks.";
     ConsumerFailing => SERVING, "Delivery failing", LATE_CHANGES;
     ConsumerLagging => SERVING, "Delivery behind", LATE_CHANGES;
     ConsumerMissed => SERVING, "Changes not delivered", LOST_CHANGES;

@@ -1,8 +1,9 @@
-//! Finds bucket, key and version of the blobs that lack shards.
+//! Finds bucket, key and version of the blobs that lack shards, and of the copies that cold tiers have lost.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use cairn_census::tiers::LostVersion;
 use cairn_census::{BlobSurvey, Page, Presence};
 use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{Buckets, Objects, QueryError};
@@ -20,7 +21,7 @@ use crate::manage::outlook::node_name;
 /// Number of a key's newest versions that are searched for an upload.
 const PAGE_LEN: u32 = 1000;
 
-/// Blob that lacks shards, in the format of `cairn admin fsck --json`.
+/// Blob that lacks shards, or lost copy in a cold tier, in the format of `cairn admin fsck --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AffectedBlob {
     /// Name of the bucket.
@@ -36,7 +37,7 @@ pub struct AffectedBlob {
     pub part: Option<u16>,
     /// Whether the part belongs to an upload that is not completed.
     pub is_open_upload: bool,
-    /// Id of the blob.
+    /// Id of the blob, or name of the copy in its tier.
     pub blob: String,
     /// Number of shards that the worst stripe has lost.
     pub lost_shards: usize,
@@ -44,6 +45,9 @@ pub struct AffectedBlob {
     pub is_readable: bool,
     /// Shards that are not whole.
     pub shards: Vec<MissingShard>,
+    /// Cold tier that has lost the copy; `None` for a blob on the disks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tier: Option<String>,
 }
 
 /// Shard that no disk has whole.
@@ -125,8 +129,35 @@ impl Namer {
                     lost_shards: blob.lost(),
                     is_readable: blob.is_readable(),
                     shards: missing_shards(layout, blob),
+                    tier: None,
                 });
             }
+        }
+        Ok(())
+    }
+
+    /// Lists a version whose copy a tier has lost, unless the limit is reached.
+    pub(super) async fn add_archived(
+        &mut self,
+        tier: &str,
+        lost: &LostVersion,
+    ) -> Result<(), QueryError> {
+        if self.listed.len() < self.limit
+            && let Some(bucket) = self.bucket(BucketId::new(lost.bucket)).await?
+        {
+            self.listed.push(AffectedBlob {
+                bucket: bucket.name.as_str().to_owned(),
+                key: lost.key.clone(),
+                version: Some(lost.version.clone()),
+                upload: None,
+                part: None,
+                is_open_upload: false,
+                blob: lost.copy.clone(),
+                lost_shards: 0,
+                is_readable: lost.is_readable,
+                shards: Vec::new(),
+                tier: Some(tier.to_owned()),
+            });
         }
         Ok(())
     }

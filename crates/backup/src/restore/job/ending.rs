@@ -13,7 +13,7 @@ use cairn_types::namespace::{Control, MaintenanceMutation, Refusal};
 use cairn_types::object::Extent;
 use futures::future::try_join_all;
 
-use super::RestoreJob;
+use super::{RestoreJob, tiers};
 use crate::archive::Archive;
 use crate::archive::point::Point;
 use crate::points::LastPoint;
@@ -56,6 +56,7 @@ pub(super) async fn run(
         };
         conversion.request(&records).await?;
     }
+    tiers::compare(job, &mut result).await?;
     LastPoint::record(&job.meta, archive, point).await?;
     // The new disks have no shards of lost objects that the collector would have to leave.
     let collector_on = MaintenanceMutation::SetControl(Control::CollectorOff(false));

@@ -9,10 +9,12 @@ use cairn_admin_api::status::{ClusterStatus, DiskStatus, Writes};
 use cairn_admin_api::units::{Seconds, Size, counted};
 use cairn_census::Census;
 use cairn_census::reports::Counts;
+use cairn_census::tiers::TierCounts;
 use cairn_types::id::DiskId;
 use serde::Serialize;
 
 use super::count::AffectedList;
+use super::tiers;
 use crate::operator::status::safety::survival_lines;
 use crate::text::Table;
 
@@ -30,14 +32,19 @@ pub(crate) struct FsckReport {
     pub(crate) counts: Counts,
     /// Blobs that lack shards.
     pub(crate) short_blobs: u64,
-    /// Short blobs, up to the limit.
+    /// Short blobs and lost copies in cold tiers, up to the limit.
     pub(crate) affected: Vec<AffectedBlob>,
-    /// Length of `affected` without a limit.
+    /// Number of the short blobs in `affected` without a limit.
     #[serde(skip)]
     affected_total: u64,
     /// Shards that no version or part needs.
     #[serde(flatten)]
     pub(crate) strays: Strays,
+    /// Cold tiers that are in use.
+    tiers: Vec<TierCounts>,
+    /// Reason why no tier was compared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tiers_error: Option<String>,
 }
 
 /// Result of `cairn admin what-if`.
@@ -58,8 +65,13 @@ pub(crate) struct LossReport {
 }
 
 impl FsckReport {
-    /// Combines the results of both directions.
-    pub(crate) fn new(census: Census, mut affected: AffectedList, strays: Strays) -> Self {
+    /// Combines the results of both directions with those of the cold tiers.
+    pub(crate) fn new(
+        census: Census,
+        mut affected: AffectedList,
+        strays: Strays,
+        tiers: anyhow::Result<Vec<TierCounts>>,
+    ) -> Self {
         affected.rows.sort_by(|a, b| {
             (a.is_readable, &a.bucket, &a.key, a.part).cmp(&(
                 b.is_readable,
@@ -75,7 +87,31 @@ impl FsckReport {
             affected: affected.rows,
             affected_total: affected.total,
             strays,
+            tiers_error: tiers.as_ref().err().map(|error| format!("{error:#}")),
+            tiers: tiers.unwrap_or_default(),
         }
+    }
+
+    /// Whether no shard is missing, and every tier is known to have its copies.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.counts.is_whole()
+            && self.tiers_error.is_none()
+            && self.tiers.iter().all(TierCounts::is_whole)
+    }
+
+    /// Returns the lines about the cold tiers.
+    fn tier_lines(&self) -> Vec<String> {
+        let mut lines: Vec<_> = self.tiers.iter().map(tiers::line).collect();
+        let lost: u64 = self.tiers.iter().map(|tier| tier.lost.versions).sum();
+        let listed = self.affected.iter().filter(|blob| blob.tier.is_some());
+        if let unlisted @ 1.. = lost.saturating_sub(listed.count() as u64) {
+            lines.push(format!(
+                "{unlisted} of the lost archived versions are not listed: restore or delete the others, and repeat this"
+            ));
+        }
+        let error = self.tiers_error.as_ref();
+        lines.extend(error.map(|error| format!("the cold tiers were not compared: {error}")));
+        lines
     }
 }
 
@@ -183,7 +219,8 @@ impl fmt::Display for FsckText<'_> {
         let Self(report, status) = *self;
         let strays = &report.strays;
         if !report.affected.is_empty() {
-            let unlisted = unlisted(report.affected_total, report.affected.len());
+            let on_disks = report.affected.iter().filter(|blob| blob.tier.is_none());
+            let unlisted = unlisted(report.affected_total, on_disks.count());
             writeln!(f, "{}{unlisted}", affected_table(&report.affected, status))?;
         }
         if !strays.unreferenced.is_empty() {
@@ -195,6 +232,9 @@ impl fmt::Display for FsckText<'_> {
             )?;
         }
         writeln!(f, "{}", summary(&report.counts))?;
+        for line in report.tier_lines() {
+            writeln!(f, "{line}")?;
+        }
         let noun = status.server.as_ref().map_or("shard", |_| "piece");
         let shards = counted(strays.unreferenced_shards, noun);
         writeln!(
@@ -349,7 +389,10 @@ fn affected_table(blobs: &[AffectedBlob], status: &ClusterStatus) -> String {
         .optional("PART", |blob| blob.part)
         .column(
             status.server.as_ref().map_or("SHARDS", |_| "LOST-ON"),
-            |blob| blob.shards.iter().map(shard).collect::<Vec<_>>().join(","),
+            |blob| match &blob.tier {
+                Some(tier) => format!("tier:{tier}"),
+                None => blob.shards.iter().map(shard).collect::<Vec<_>>().join(","),
+            },
         )
         .column("KEY", |blob| &blob.key)
         .finish()

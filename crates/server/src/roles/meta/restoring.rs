@@ -94,7 +94,9 @@ pub(super) async fn start_job(
 ) -> Result<()> {
     if clients.is_restoring().await {
         let engine_tasks = tasks.child();
-        let job = clients.restore_job(&process.config, process.secrets.ring(), &engine_tasks)?;
+        let keys = process.secrets.ring();
+        let mut job = clients.restore_job(&process.config, keys, &engine_tasks)?;
+        job.tiers = process.remotes.tiers();
         let is_responsible = responsibility(meta);
         tasks.spawn("restore objects", async move {
             job.run_in_cluster(is_responsible).await;

@@ -1,18 +1,15 @@
 //! Cold tiers that the metadata nodes have in their settings. Does no I/O.
 
-use std::collections::BTreeSet;
-
 use cairn_admin_api::status::{Finding, FindingKind};
+use cairn_census::tiers::mapped_tiers;
 use cairn_cluster_client::reports::ProcessReport;
 use cairn_cluster_client::topology::Layout;
-use cairn_types::storage_class::StorageClass;
 
 use super::list::names_of;
 
 /// Warns about each tier that a storage class is mapped to, but that a metadata node lacks.
 pub(crate) fn check(layout: &Layout, meta_nodes: &[ProcessReport]) -> Vec<Finding> {
-    let classes = StorageClass::ALL.into_iter();
-    let tiers: BTreeSet<&str> = classes.filter_map(|class| layout.tier_of(class)).collect();
+    let tiers = mapped_tiers(layout);
     let check_one =
         |tier| Some(FindingKind::TierMissing.about(tier, missing_tier(layout, tier, meta_nodes)?));
     tiers.into_iter().filter_map(check_one).collect()

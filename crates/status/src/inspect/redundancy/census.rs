@@ -10,12 +10,15 @@ use cairn_census::conversion::{self, Conversion, Conversions, Journal};
 use cairn_census::history::History;
 use cairn_census::reports::{CENSUS_RECORD, REPAIR_RECORD};
 use cairn_census::restore::RestoreState;
+use cairn_census::tiers::TierState;
 use cairn_census::{Census, RepairReport};
 use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{MetaClient, QueryError, WorkRecords};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::DiskId;
 use cairn_types::time::Timestamp;
+
+use crate::inspect::tiers;
 
 /// Time after the start of a process in which it does not report that there is no census yet.
 const FIRST_CENSUS_GRACE: Duration = Duration::from_mins(1);
@@ -32,6 +35,7 @@ pub(crate) struct Records {
     pub(crate) repair: Option<RepairReport>,
     pub(crate) conversions: Vec<Conversion>,
     pub(crate) journal: Journal,
+    pub(crate) tiers: TierState,
 }
 
 /// Returns the coordinator's records, the history and the last restore; `None` if the root group has no leader, or a
@@ -44,18 +48,20 @@ pub(crate) async fn read_records(
         return Ok(None);
     }
     let records = WorkRecords::new(meta.clone());
-    let (census, repair, conversions, history, restore) = futures::try_join!(
+    let (census, repair, conversions, history, restore, tiers) = futures::try_join!(
         records.get(CENSUS_RECORD),
         records.get(REPAIR_RECORD),
         Conversions::load(&records),
         History::load(&records),
-        RestoreState::load(&records)
+        RestoreState::load(&records),
+        TierState::load(&records)
     )?;
     let records = Records {
         census: census.and_then(|record| Census::from_record(&record)),
         repair: repair.and_then(|record| RepairReport::from_record(&record)),
         conversions: conversions.unfinished(),
         journal: conversions.journal,
+        tiers,
     };
     Ok(Some((records, history, restore)))
 }
@@ -69,7 +75,7 @@ pub(crate) fn add_unknown(status: &mut ClusterStatus) {
     }
 }
 
-/// Adds the census, the repair and their findings to a status that has all other findings.
+/// Adds the census, the repair, and their findings and those of the cold tiers to a status that has all other findings.
 pub(crate) fn add(status: &mut ClusterStatus, layout: &Layout, records: Records, now: Timestamp) {
     if let (Some(census), []) = (&records.census, records.conversions.as_slice())
         && !records
@@ -105,6 +111,7 @@ pub(crate) fn add(status: &mut ClusterStatus, layout: &Layout, records: Records,
     status.findings.extend(check_controls(layout, &repair));
     status.census = census;
     status.repair = Some(repair);
+    tiers::add(status, &records.tiers);
 }
 
 /// Warns if the disks hold data that no recent census has counted. `uptime` is that of this process.
@@ -277,6 +284,7 @@ mod tests {
             repair: None,
             conversions: Vec::new(),
             journal: Journal::default(),
+            tiers: TierState::default(),
         };
         add(&mut status, &layout, records, Timestamp::from_millis(3000));
         status
