@@ -27,6 +27,12 @@ pub(crate) enum Error {
     /// A blob of the point has left the disks before it was copied.
     #[error("an object was deleted before it could be copied")]
     Removed,
+    /// The copy of a version that was archived at the time of a point cannot be read.
+    #[error("it was in the cold tier {tier}, which does not return it: {reason}")]
+    Tier {
+        tier: String,
+        reason: std::io::Error,
+    },
     /// The running metadata does not reply.
     #[error("read the metadata")]
     Query(#[from] cairn_cluster_client::QueryError),

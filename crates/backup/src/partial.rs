@@ -56,6 +56,7 @@ impl PartialRestores {
             identities: parts.identities.clone(),
             topology: origin.topology.clone(),
             surveyor: Surveyor::new(Blobs::new(origin.meta.clone()), parts.shards.clone()),
+            tiers: Arc::new(parts.tiers.clone()),
         };
         Self {
             jobs: Jobs::new(tasks.clone(), Arc::clone(store.clock())),

@@ -162,6 +162,7 @@ impl TestServer {
             key_guard: cairn_master_key::KeyGuard::default(),
             identities: self.identities(),
             shards: self.shards.clone(),
+            tiers: [].into(),
             may_delete: Arc::new(|| Box::pin(async { true })),
             metrics: Metrics::new(),
             tasks: self.tasks.clone(),

@@ -1,6 +1,7 @@
 //! Answers queries from the rows of a group.
 
 mod accounts;
+pub(crate) mod archived;
 mod blob_entries;
 mod blobs;
 mod bucket;
@@ -11,7 +12,6 @@ pub(crate) mod directory;
 pub(crate) mod feed;
 pub(crate) mod identity;
 mod import;
-pub(crate) mod archived;
 pub(crate) mod lifecycle;
 mod listing;
 pub(crate) mod object;

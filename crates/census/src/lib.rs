@@ -17,6 +17,7 @@
 //! - `comparison` compares a placement group by digests, so that most rows need not be read.
 //! - `survey` finds the state of the shards of given blobs.
 //! - `presence` defines the states that the shards of one blob can have.
+//! - `given_up` records the lost blobs that an operator has given up.
 //! - `tally` adds the states of blobs up to the numbers of a census.
 //! - `totals` counts the versions and parts of each data group.
 //! - `pass` keeps the position and counts of a periodic census across elections and restarts.
@@ -39,6 +40,7 @@
 mod comparison;
 pub mod conversion;
 pub mod filling;
+mod given_up;
 pub mod history;
 mod listing;
 mod pass;
@@ -58,6 +60,7 @@ pub mod tiers;
 mod totals;
 
 pub use comparison::Comparison;
+pub use given_up::GivenUp;
 pub use pass::{PASS_RECORD, Pass};
 pub use presence::{BlobSurvey, Presence, ShardSurvey};
 pub use reports::{Census, RepairReport};

@@ -18,6 +18,7 @@ use cairn_types::namespace::WorkRecord;
 use cairn_types::storage_class::StorageClass;
 use serde::{Deserialize, Serialize};
 
+use crate::given_up::GivenUp;
 use crate::reports::encode;
 
 const PREFIX: &str = "tiers/";
@@ -75,7 +76,7 @@ pub struct ComparedTier {
     pub is_mapped: bool,
     /// Lost versions by the id of their bucket, as far as the record has room.
     pub buckets: BTreeMap<u64, Losses>,
-    /// Lost versions, as far as the record has room.
+    /// Lost versions, as far as the record has room. Those that are given up come last.
     pub lost: Vec<LostVersion>,
 }
 
@@ -91,6 +92,8 @@ pub struct TierCounts {
     pub bytes: u64,
     /// Versions whose copies are missing or damaged. After an `error`, those that were known before.
     pub lost: Losses,
+    /// Further such versions, which an operator has given up.
+    pub given_up_versions: u64,
     /// Versions whose copies the tier's server has moved to an archive of its own, from which they cannot be read.
     pub offline_versions: u64,
     /// Copies that no version refers to, such as those that are kept for points of the backup.
@@ -127,6 +130,8 @@ pub struct LostVersion {
     pub copy: String,
     /// Whether a temporary copy on the disks makes the version readable.
     pub is_readable: bool,
+    /// Whether the version is unreadable, and an operator has given it up.
+    pub is_given_up: bool,
 }
 
 /// Failure of a tier that has not ended.
@@ -275,27 +280,54 @@ impl TierReport {
 }
 
 impl ComparedTier {
-    /// Counts a lost version, and lists it unless `limit` versions are listed.
+    /// Returns the id by which `cairn admin fsck` lists a lost copy, and an operator gives it up.
+    pub fn id_of(&self, lost: &LostVersion) -> String {
+        format!("{}/{}", self.counts.tier, lost.copy)
+    }
+
+    /// Returns `lost` with the state that follows from the record of what is given up.
+    pub fn judge(&self, lost: LostVersion, given_up: &GivenUp) -> LostVersion {
+        LostVersion {
+            is_given_up: !lost.is_readable && given_up.contains(&self.id_of(&lost)),
+            ..lost
+        }
+    }
+
+    /// Counts a lost version, and lists it as far as `limit` allows.
     pub fn add_lost(&mut self, lost: LostVersion, limit: usize) {
-        let of_bucket = self.buckets.entry(lost.bucket).or_default();
-        for losses in [&mut self.counts.lost, of_bucket] {
-            losses.versions += 1;
-            losses.readable += u64::from(lost.is_readable);
+        let mut position = self.lost.len();
+        if lost.is_given_up {
+            self.counts.given_up_versions += 1;
+        } else {
+            position = self.lost.partition_point(|listed| !listed.is_given_up);
+            let of_bucket = self.buckets.entry(lost.bucket).or_default();
+            for losses in [&mut self.counts.lost, of_bucket] {
+                losses.versions += 1;
+                losses.readable += u64::from(lost.is_readable);
+            }
         }
-        if self.lost.len() < limit {
-            self.lost.push(lost);
-        }
+        self.lost.insert(position, lost);
+        self.lost.truncate(limit);
     }
 
     /// Reverses `add_lost` for a listed version.
     pub fn remove_lost(&mut self, lost: &LostVersion) {
         self.lost.retain(|listed| listed.copy != lost.copy);
+        if lost.is_given_up {
+            self.counts.given_up_versions = self.counts.given_up_versions.saturating_sub(1);
+            return;
+        }
         let of_bucket = self.buckets.entry(lost.bucket).or_default();
         for losses in [&mut self.counts.lost, of_bucket] {
             losses.versions = losses.versions.saturating_sub(1);
             losses.readable = losses.readable.saturating_sub(lost.is_readable.into());
         }
         self.buckets.retain(|_, losses| losses.versions > 0);
+    }
+
+    /// Whether versions are lost and not given up, but none of them is listed.
+    pub fn has_only_unlisted_losses(&self) -> bool {
+        self.counts.lost.versions > 0 && self.lost.iter().all(|lost| lost.is_given_up)
     }
 
     fn list_len(&self) -> usize {
@@ -315,7 +347,7 @@ impl ComparedTier {
 }
 
 impl TierCounts {
-    /// Whether the tier was compared, and can return every archived version.
+    /// Whether the tier was compared, and can return every archived version that is not given up.
     pub fn is_whole(&self) -> bool {
         self.lost.versions == 0 && self.offline_versions == 0 && self.error.is_none()
     }
@@ -359,6 +391,21 @@ mod tests {
             assert_eq!(tier.counts.lost.unreadable(), 19_999);
             assert!(!tier.lost.is_empty() && !tier.buckets.is_empty());
         }
+    }
+
+    #[test]
+    fn version_that_is_given_up_counts_apart_and_leaves_its_place_in_the_list_to_others() {
+        let mut tier = ComparedTier::default();
+        let blobs = [0, 1].map(|number| tier.id_of(&lost(number))).into();
+        let given_up = GivenUp { blobs };
+        assert!(!tier.judge(lost(0), &given_up).is_given_up, "readable");
+        tier.add_lost(tier.judge(lost(1), &given_up), 1);
+        assert!(tier.counts.is_whole() && tier.buckets.is_empty());
+
+        tier.add_lost(tier.judge(lost(2), &given_up), 1);
+
+        assert_eq!(tier.lost, [lost(2)]);
+        assert_eq!((tier.counts.lost.versions, tier.counts.given_up_versions), (1, 1));
     }
 
     #[test]

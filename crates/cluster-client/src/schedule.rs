@@ -7,8 +7,8 @@ use cairn_types::archive::{RemoteCopy, RestoreState};
 use cairn_types::id::{BucketId, GroupId, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{
-    ArchivedVersion, KeyDecision, KeyHistory, LifecycleMutation, LifecycleQuery, LifecycleView, ScheduledKey,
-    UnreferencedCopy, VersionTarget,
+    ArchivedVersion, KeyDecision, KeyHistory, LifecycleMutation, LifecycleQuery, LifecycleView,
+    ScheduledKey, UnreferencedCopy, VersionTarget,
 };
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView, SettingsGuard};

@@ -17,7 +17,9 @@ use http::Method;
 use md5::{Digest, Md5};
 
 use crate::error::if_found;
-use crate::{Client, Error, Listing, ListingKind, Marker, Object, Page, Request, Response, Version};
+use crate::{
+    Client, Error, Listing, ListingKind, Marker, Object, Page, Request, Response, Version,
+};
 pub(crate) use uploads::OpenUpload;
 pub use versions::{LockSettings, StoredRetention};
 

@@ -5,6 +5,7 @@
 //! format.
 
 use std::io;
+use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
 
@@ -44,7 +45,7 @@ pub struct SeriesWriter<'a> {
 pub struct SeriesReader<'a> {
     series: ObjectSeries<'a>,
     offset: u64,
-    len: u64,
+    end: u64,
 }
 
 impl<'a> ObjectSeries<'a> {
@@ -70,10 +71,15 @@ impl<'a> ObjectSeries<'a> {
 
     /// Returns a reader of the first `len` bytes.
     pub fn reader(self, len: u64) -> SeriesReader<'a> {
+        self.range_reader(0..len)
+    }
+
+    /// Returns a reader of some bytes of the stream.
+    pub fn range_reader(self, range: Range<u64>) -> SeriesReader<'a> {
         SeriesReader {
             series: self,
-            offset: 0,
-            len,
+            offset: range.start,
+            end: range.end,
         }
     }
 
@@ -190,7 +196,9 @@ impl SeriesReader<'_> {
     /// When the server does not reply, or rejects the request; also if an object is missing or too short.
     pub async fn next(&mut self) -> io::Result<Option<Bytes>> {
         let series = &self.series;
-        let len = (self.len - self.offset).min(series.part_len as u64);
+        // No request crosses the end of a part, and so none the end of an object.
+        let part_len = series.part_len as u64;
+        let len = (self.end - self.offset).min(part_len - self.offset % part_len);
         if len == 0 {
             return Ok(None);
         }

@@ -54,6 +54,25 @@ async fn streams_of_all_lengths_are_stored_read_and_deleted_on_one_connection() 
 }
 
 #[tokio::test]
+async fn range_is_read_across_objects_and_only_the_true_length_is_confirmed() {
+    let server = Server::start().await;
+    let bytes: Vec<u8> = (0..30).collect();
+    write(&server, &bytes).await.unwrap();
+    let mut reader = series(&server).range_reader(10..27);
+    let mut range = Vec::new();
+    while let Some(piece) = reader.next().await.unwrap() {
+        range.extend(piece);
+    }
+    assert_eq!(range, bytes[10..27]);
+
+    for (len, is_right) in [(30, true), (29, false), (31, false), (0, false)] {
+        assert_eq!(series(&server).has_len(len).await.unwrap(), is_right);
+    }
+    server.contents().objects.remove("copy.1");
+    assert!(!series(&server).has_len(30).await.unwrap());
+}
+
+#[tokio::test]
 async fn deletion_of_an_unfinished_stream_aborts_only_its_own_upload() {
     let server = Server::start().await;
     server.bucket.create_upload("copy2").await.unwrap();

@@ -29,7 +29,7 @@ mod storage;
 mod view;
 
 pub use change::{Change, ChangeOutcome, Trial};
-pub use restored::restored_config;
 pub use keeper::{Keeper, KeeperParts, ProcessKind, RunningParts};
 pub use report::{PinLocation, SettingRow, SettingsReport, Source};
+pub use restored::restored_config;
 pub use view::{NodeViews, PinView, SettingsView};

@@ -20,7 +20,9 @@ pub async fn restored_config(
 ) -> Result<Config, String> {
     let storage = RecordStorage { meta, keys };
     let stored = storage.read_sealed().await;
-    let mut record = storage.open(stored.map_err(|error| error.to_string())?).await;
+    let mut record = storage
+        .open(stored.map_err(|error| error.to_string())?)
+        .await;
     let pins = config.pins().into_iter();
     let pins: Values = pins.map(|(name, pin)| (name, pin.value)).collect();
     record.release_pins(0, None);

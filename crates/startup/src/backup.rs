@@ -80,6 +80,7 @@ impl BackupParts {
             key_guard: self.services.key_guard.clone(),
             identities: self.services.identities.clone(),
             shards: clients.shards.clone(),
+            tiers: places.tiers.clone(),
             may_delete: Arc::new(move || {
                 let keeper = Arc::clone(&keeper);
                 Box::pin(async move { keeper.may_delete_backups().await })

@@ -12,8 +12,8 @@ use cairn_engine::{Dependencies, Engine, StragglerLimits};
 use cairn_lifecycle::Day;
 use cairn_runtime::{Metrics, Tasks};
 use cairn_workers::{
-    BackupPoints, Collector, Converter, Coordinator, IsResponsible, Lifecycle, Recoder, TierWatchSettings, Transfers, UploadExpiry,
-    Workers, WorkersConfig,
+    BackupPoints, Collector, Converter, Coordinator, IsResponsible, Lifecycle, Recoder,
+    TierWatchSettings, Transfers, UploadExpiry, Workers, WorkersConfig,
 };
 
 use crate::clients::Clients;
@@ -136,7 +136,9 @@ impl Clients {
             self.context.metrics.clone(),
         );
         let points = self.backup_points(places, parts.keys.as_ref());
-        let sweep = transfers.clone().sweep(is_responsible(), day.duration(), points);
+        let sweep = transfers
+            .clone()
+            .sweep(is_responsible(), day.duration(), points);
         tasks.spawn_essential("sweep tiers", sweep);
         let checks = transfers.clone().watch(is_responsible(), watch);
         tasks.spawn_essential("watch tiers", checks);

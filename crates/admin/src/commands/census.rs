@@ -199,7 +199,7 @@ impl Count<'_> {
             }
             for lost in &tier.lost {
                 if is_counted(lost.bucket) {
-                    self.namer.add_archived(&tier.counts.tier, lost).await?;
+                    self.namer.add_archived(tier, lost).await?;
                 }
             }
         }

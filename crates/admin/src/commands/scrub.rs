@@ -2,8 +2,8 @@
 
 use cairn_admin_api::{ChangeError, json};
 use cairn_census::tiers::{TierCounts, TierState};
-use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::shards::DiskSummary;
+use cairn_cluster_client::topology::Layout;
 use cairn_status::inspect::metadata::query::query_meta_nodes;
 use cairn_status::inspect::metadata::scrub::{self, MetaScrub};
 use cairn_types::cluster::{DiskHealth, StorageNode};

@@ -1,5 +1,6 @@
 //! Copies one version from a point into the running store.
 
+mod archived;
 mod parts;
 mod repair;
 
@@ -15,8 +16,11 @@ use cairn_types::namespace::data::{PartContent, WriteCondition, extents};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Content, Extent, ObjectVersion};
 use cairn_types::replication::{Replica, ReplicationState, RestoredAs, VersionOrigin};
+use futures::TryStreamExt;
+use futures::stream::BoxStream;
 use tokio::sync::Semaphore;
 
+use self::archived::ArchivedBytes;
 use self::parts::MultipartCopy;
 pub(super) use self::repair::Condition;
 use super::destination::Destination;
@@ -43,10 +47,11 @@ pub(super) struct Copier<'a> {
     long_bodies: Semaphore,
 }
 
-/// Version whose bytes are in the point, and whose key is usable.
+/// Version whose bytes are in the point or in a cold tier, and whose key is usable.
 pub(super) struct Original<'a> {
     version: &'a ObjectVersion,
     bodies: Vec<PartContent>,
+    archived: Option<ArchivedBytes<'a>>,
     sealing: Sealing,
     /// Headers and settings of the copy, without its encryption.
     metadata: ObjectMetadata,
@@ -73,6 +78,13 @@ struct SavedBytes<'a> {
     copied_bytes: &'a AtomicU64,
 }
 
+/// Stored bytes of one body, from the point or from a cold tier.
+struct BodyBytes<'a> {
+    saved: SavedBytes<'a>,
+    /// Replacement of the bytes of `saved`.
+    archived: Option<BoxStream<'a, Result<Bytes, Error>>>,
+}
+
 impl<'a> Copier<'a> {
     pub(super) fn new(
         saved: &'a SavedBucket<'a>,
@@ -92,17 +104,9 @@ impl<'a> Copier<'a> {
         &self,
         version: &'v ObjectVersion,
     ) -> Result<Original<'v>, Failure> {
-        if version
-            .archive
-            .as_ref()
-            .is_some_and(|archive| !archive.is_restored())
-        {
-            return Err(Failure::skip(
-                "it was in a cold tier, which the backup does not copy",
-            ));
-        }
+        let archived = Box::pin(ArchivedBytes::find(&self.destination.store, version)).await?;
         let bodies = self.saved.bodies(version).await?;
-        for body in &bodies {
+        for body in bodies.iter().filter(|_| archived.is_none()) {
             for extent in extents(&body.content) {
                 if self.saved.point.reader.blob(extent.blob).await?.is_none() {
                     return Err(Failure::skip(
@@ -115,6 +119,7 @@ impl<'a> Copier<'a> {
         Ok(Original {
             version,
             bodies,
+            archived,
             sealing: self.destination.sealer.choose(encryption).await?,
             metadata: self.destination.metadata(version),
         })
@@ -133,6 +138,10 @@ impl<'a> Copier<'a> {
             (&original.version.content, original.bodies.as_slice())
         {
             return self.write_whole(&original, whole, &target, placement).await;
+        }
+        if let Some(archived) = &original.archived {
+            let _permit = self.long_bodies.acquire().await;
+            archived.verify().await?;
         }
         let copy = MultipartCopy {
             copier: self,
@@ -186,7 +195,7 @@ impl<'a> Copier<'a> {
         } else {
             self.long_bodies.acquire().await.ok()
         };
-        let source = SavedBytes {
+        let saved = SavedBytes {
             point: &self.saved.point.reader,
             checksum: body.checksum.as_ref(),
             inline: match &body.content {
@@ -196,6 +205,11 @@ impl<'a> Copier<'a> {
             extents: extents(&body.content),
             blob: None,
             copied_bytes: self.copied_bytes,
+        };
+        let archived = original.archived.as_ref();
+        let source = BodyBytes {
+            saved,
+            archived: archived.map(|archived| archived.body(body.number)),
         };
         let mut options = StageOptions {
             storage_class: original.metadata.headers.storage_class,
@@ -269,5 +283,25 @@ impl Source for SavedBytes<'_> {
             checksum: self.checksum.cloned(),
             ..DeclaredChecksums::default()
         }
+    }
+}
+
+impl Source for BodyBytes<'_> {
+    type Error = Error;
+
+    /// Cancel safe.
+    async fn next(&mut self) -> Result<Option<Bytes>, Error> {
+        let Some(pieces) = &mut self.archived else {
+            return self.saved.next().await;
+        };
+        let piece = pieces.try_next().await?;
+        let len = piece.as_ref().map_or(0, Bytes::len);
+        let copied_bytes = self.saved.copied_bytes;
+        copied_bytes.fetch_add(len as u64, Ordering::Relaxed);
+        Ok(piece)
+    }
+
+    fn declared(&self) -> DeclaredChecksums {
+        self.saved.declared()
     }
 }

@@ -40,7 +40,7 @@ fn with_causes(error: impl std::error::Error + Send + Sync + 'static) -> String 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         match error {
-            Error::Damaged(_) => Self::Skip(error.to_string()),
+            Error::Damaged(_) | Error::Tier { .. } => Self::Skip(error.to_string()),
             error => Self::Stop(unreadable(error)),
         }
     }

@@ -1,5 +1,8 @@
 //! Clients of the running store, which all steps of a restore use.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use cairn_admin_api::ChangeError;
 use cairn_census::Surveyor;
 use cairn_cluster_client::settings::BucketWithSettings;
@@ -7,6 +10,7 @@ use cairn_cluster_client::{QueryError, TopologyCache};
 use cairn_engine::Engine;
 use cairn_identity::IdentityService;
 use cairn_runtime::SharedClock;
+use cairn_s3_client::Bucket;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::Refusal;
 
@@ -17,6 +21,7 @@ pub(super) struct RunningStore {
     pub(super) identities: IdentityService,
     pub(super) topology: TopologyCache,
     pub(super) surveyor: Surveyor,
+    pub(super) tiers: Arc<BTreeMap<String, Bucket>>,
 }
 
 impl RunningStore {

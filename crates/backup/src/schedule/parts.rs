@@ -1,5 +1,6 @@
 //! Settings and clients with which a process starts the schedule.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use cairn_crypto::KeyRing;
 use cairn_identity::IdentityService;
 use cairn_master_key::KeyGuard;
 use cairn_runtime::{Metrics, Tasks};
+use cairn_s3_client::Bucket;
 use futures::future::BoxFuture;
 
 use super::LocalMetadata;
@@ -44,6 +46,8 @@ pub struct ScheduleParts {
     pub identities: IdentityService,
     /// Client of the disks, with which such restores find lost blobs.
     pub shards: ShardClient,
+    /// Cold tiers by name, in which such restores look for archived objects.
+    pub tiers: BTreeMap<String, Bucket>,
     /// Check that precedes each deletion of old points.
     pub may_delete: DeletionCheck,
     /// Registry for the backup's counters and gauges.

@@ -46,7 +46,8 @@ fn is_running(status: &ClusterStatus, name: &str) -> bool {
         return name.is_empty();
     }
     let mut nodes = status.nodes.iter();
-    nodes.any(|node| node.role == NodeRole::Meta && node.name == name && node.state == NodeState::Up)
+    nodes
+        .any(|node| node.role == NodeRole::Meta && node.name == name && node.state == NodeState::Up)
 }
 
 fn broken(tier: &str, cause: String) -> Finding {
@@ -89,7 +90,7 @@ fn check_losses(counts: &TierCounts) -> Option<Finding> {
         finding.cure_with(
             format!(
                 "{urgent}check that tiers.{tier} names the right bucket, and put the copies back there; if they are \
-                 lost for good, list the objects to restore or delete"
+                 lost for good, list the objects to restore, delete or give up"
             ),
             FSCK_COMMAND,
         )

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use cairn_types::archive::{Archive, RemoteCopy, RestoreState};
 use cairn_types::namespace::data::{
-    ArchivedVersion, KeyAction, KeyDecision, KeyHistory, LifecycleMutation, LifecycleQuery, LifecycleView,
-    ObjectSummary, ScheduledKey, UnreferencedCopy, VersionSummary,
+    ArchivedVersion, KeyAction, KeyDecision, KeyHistory, LifecycleMutation, LifecycleQuery,
+    LifecycleView, ObjectSummary, ScheduledKey, UnreferencedCopy, VersionSummary,
 };
 use proptest::collection::vec;
 use proptest::option;

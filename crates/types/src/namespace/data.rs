@@ -11,8 +11,8 @@ use crate::object::{Content, Extent};
 
 pub use data_keys::{DataKeyHolder, HolderId, ListedDataKey, ResealedDataKey};
 pub use lifecycle::{
-    ArchivedVersion, KeyAction, KeyDecision, KeyHistory, LifecycleMutation, LifecycleQuery, LifecycleView,
-    ObjectSummary, ScheduledKey, UnreferencedCopy, VersionSummary,
+    ArchivedVersion, KeyAction, KeyDecision, KeyHistory, LifecycleMutation, LifecycleQuery,
+    LifecycleView, ObjectSummary, ScheduledKey, UnreferencedCopy, VersionSummary,
 };
 pub use mutation::{
     Committed, CompletedPart, DataMutation, DataReply, DeleteCondition, DeleteRefusal,

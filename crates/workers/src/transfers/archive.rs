@@ -80,7 +80,8 @@ impl Transfers {
         }
         let written = writer.finish().await.map_err(failed)?;
         assert_eq!(written, len, "a download is complete or fails");
-        self.tiers.record_transfer(&copy.tier, Operation::Archive, len);
+        self.tiers
+            .record_transfer(&copy.tier, Operation::Archive, len);
         Ok(digest.finalize().into())
     }
 

@@ -11,6 +11,7 @@ use std::io;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
+use cairn_census::GivenUp;
 use cairn_census::history::History;
 use cairn_census::tiers::{
     ComparedTier, LostVersion, TierCounts, TierReport, TierState, mapped_tiers,
@@ -49,6 +50,7 @@ struct Comparison<'a> {
     buckets: &'a BTreeMap<String, Bucket>,
     /// Records at the start.
     state: &'a TierState,
+    given_up: GivenUp,
     tiers: BTreeMap<String, ComparedTier>,
     /// Those of `state.found_lost` that versions refer to.
     found_lost: BTreeSet<String>,
@@ -94,6 +96,7 @@ pub fn compare_tiers<'a>(
             groups: &layout.topology().data_groups,
             buckets,
             state: &state,
+            given_up: GivenUp::load(meta).await?,
             tiers: BTreeMap::new(),
             found_lost: BTreeSet::new(),
         };
@@ -196,11 +199,13 @@ impl Comparison<'_> {
     /// Enters the versions that still refer to these copies.
     async fn name_lost(&mut self, lost: &BTreeSet<u128>) -> Result<(), QueryError> {
         let tiers = &mut self.tiers;
+        let given_up = &self.given_up;
         scan(&self.schedule, self.groups, |group, version| {
             if lost.contains(&version.copy.id)
                 && let Some(tier) = tiers.get_mut(&version.copy.tier)
             {
-                tier.add_lost(describe(group, &version), LISTED_MAX);
+                let lost = tier.judge(describe(group, &version), given_up);
+                tier.add_lost(lost, LISTED_MAX);
             }
         })
         .await
@@ -212,6 +217,7 @@ impl Comparison<'_> {
             let present = self.tiers.get_mut(&before.counts.tier);
             if let Some(tier) = present.filter(|tier| tier.counts.error.is_some()) {
                 tier.counts.lost = before.counts.lost;
+                tier.counts.given_up_versions = before.counts.given_up_versions;
                 tier.buckets.clone_from(&before.buckets);
                 tier.lost.clone_from(&before.lost);
             }
@@ -333,6 +339,7 @@ fn describe(group: GroupId, version: &ArchivedVersion) -> LostVersion {
         version: NamedVersion::of(version.version, version.is_null).to_string(),
         copy: version.copy.name(),
         is_readable: version.is_restored,
+        is_given_up: false,
     }
 }
 

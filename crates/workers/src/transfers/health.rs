@@ -86,7 +86,9 @@ impl Health {
 
     pub(super) fn has_outage(&self, tier: &str) -> bool {
         let tiers = self.0.lock();
-        tiers.get(tier).is_some_and(|health| health.outage.is_some())
+        tiers
+            .get(tier)
+            .is_some_and(|health| health.outage.is_some())
     }
 
     /// Whether a probe is due. Only the leader of the root group probes a tier that does not fail.
@@ -101,8 +103,13 @@ impl Health {
     pub(super) fn failures(&self, now: Duration) -> Vec<TierFailure> {
         let mut tiers = self.0.lock();
         let failures = tiers.iter_mut().filter_map(|(tier, health)| {
-            health.failed.retain(|_, (_, at)| now < *at + FAILURE_TIMEOUT);
-            let of_outage = health.outage.as_ref().map(|reason| ("all requests", reason));
+            health
+                .failed
+                .retain(|_, (_, at)| now < *at + FAILURE_TIMEOUT);
+            let of_outage = health
+                .outage
+                .as_ref()
+                .map(|reason| ("all requests", reason));
             let first = health.failed.first_key_value();
             let of_work = first.map(|(operation, (reason, _))| (requests_of(*operation), reason));
             let (requests, reason) = of_outage.or(of_work)?;

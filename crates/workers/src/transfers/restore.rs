@@ -124,7 +124,7 @@ impl Source for &mut CopyReader<'_> {
 
 /// Returns the `len` bytes of a copy in pieces. If they do not have the digest `expected`, an error takes the
 /// place of the last piece. So a damaged copy never yields all bodies.
-fn verified_pieces(
+pub fn verified_pieces(
     series: ObjectSeries<'_>,
     len: u64,
     expected: [u8; 32],

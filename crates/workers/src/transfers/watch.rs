@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use cairn_census::GivenUp;
 use cairn_census::history::History;
 use cairn_census::tiers::{ComparedTier, LostVersion, TierReport, TierState, mapped_tiers};
 use cairn_cluster_client::{Changes, MutateError, QueryError, WorkRecords};
@@ -58,6 +59,8 @@ struct Watcher<'a> {
     has_compared: bool,
     retry_backoff: Backoff,
     next_retry: Duration,
+    /// Whether the metadata may have changed since the last look at the lost versions.
+    is_review_due: bool,
     next_review: Duration,
 }
 
@@ -98,6 +101,7 @@ impl<'a> Watcher<'a> {
             has_compared: false,
             retry_backoff: TIER_BACKOFF,
             next_retry: Duration::ZERO,
+            is_review_due: true,
             next_review: Duration::ZERO,
         }
     }
@@ -142,8 +146,11 @@ impl<'a> Watcher<'a> {
         }
         let listed = state.tiers().iter().flat_map(|tier| &tier.lost);
         let groups: Vec<_> = listed.map(|lost| GroupId::new(lost.group)).collect();
-        if self.now() >= self.next_review
-            && changes.take_any(groups)
+        // The root group has the record of what is given up.
+        self.is_review_due |= changes.take_any(groups.iter().copied()) || has_changed;
+        if self.is_review_due
+            && !groups.is_empty()
+            && self.now() >= self.next_review
             && let Some(report) = &state.report
         {
             self.review(report).await?;
@@ -202,7 +209,7 @@ impl<'a> Watcher<'a> {
         let tiers = &self.transfers.tiers;
         let name = &tier.counts.tier;
         if tier.counts.error.is_none() {
-            return tier.counts.lost.versions > 0 && tier.lost.is_empty();
+            return tier.has_only_unlisted_losses();
         }
         tiers.buckets.contains_key(name)
             && !tiers.health.has_outage(name)
@@ -236,22 +243,25 @@ impl<'a> Watcher<'a> {
         Ok(())
     }
 
-    /// Takes the versions that were deleted or replaced out of the report, and notes which are readable.
+    /// Takes the versions that were deleted or replaced out of the report, and notes which are readable or given up.
     async fn review(&mut self, report: &TierReport) -> Result<(), MutateError> {
+        let given_up = GivenUp::load(&self.transfers.meta).await?;
         let mut reviewed = report.clone();
         for tier in &mut reviewed.tiers {
             for lost in tier.lost.clone() {
-                let is_readable = self.is_readable(&lost).await?;
-                if is_readable == Some(lost.is_readable) {
+                let present = self.is_readable(&lost).await?.map(|is_readable| {
+                    let present = LostVersion {
+                        is_readable,
+                        ..lost.clone()
+                    };
+                    tier.judge(present, &given_up)
+                });
+                if present.as_ref() == Some(&lost) {
                     continue;
                 }
                 tier.remove_lost(&lost);
-                if let Some(is_readable) = is_readable {
-                    let changed = LostVersion {
-                        is_readable,
-                        ..lost
-                    };
-                    tier.add_lost(changed, usize::MAX);
+                if let Some(present) = present {
+                    tier.add_lost(present, usize::MAX);
                 }
             }
         }
@@ -259,6 +269,7 @@ impl<'a> Watcher<'a> {
         if reviewed != *report {
             reviewed.store(&self.records).await?;
         }
+        self.is_review_due = false;
         Ok(())
     }
 

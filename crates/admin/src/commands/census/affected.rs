@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use cairn_census::tiers::LostVersion;
+use cairn_census::tiers::{ComparedTier, LostVersion};
 use cairn_census::{BlobSurvey, Page, Presence};
 use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{Buckets, Objects, QueryError};
@@ -37,12 +37,15 @@ pub struct AffectedBlob {
     pub part: Option<u16>,
     /// Whether the part belongs to an upload that is not completed.
     pub is_open_upload: bool,
-    /// Id of the blob, or name of the copy in its tier.
+    /// Id of the blob, or `TIER/NAME` of a copy.
     pub blob: String,
     /// Number of shards that the worst stripe has lost.
     pub lost_shards: usize,
     /// Whether enough shards are left to read the blob.
     pub is_readable: bool,
+    /// Whether an operator has given up the unreadable blob.
+    #[serde(default)]
+    pub is_given_up: bool,
     /// Shards that are not whole.
     pub shards: Vec<MissingShard>,
     /// Cold tier that has lost the copy; `None` for a blob on the disks.
@@ -128,6 +131,7 @@ impl Namer {
                     blob: entry.extent.blob.to_string(),
                     lost_shards: blob.lost(),
                     is_readable: blob.is_readable(),
+                    is_given_up: false,
                     shards: missing_shards(layout, blob),
                     tier: None,
                 });
@@ -139,7 +143,7 @@ impl Namer {
     /// Lists a version whose copy a tier has lost, unless the limit is reached.
     pub(super) async fn add_archived(
         &mut self,
-        tier: &str,
+        tier: &ComparedTier,
         lost: &LostVersion,
     ) -> Result<(), QueryError> {
         if self.listed.len() < self.limit
@@ -152,11 +156,12 @@ impl Namer {
                 upload: None,
                 part: None,
                 is_open_upload: false,
-                blob: lost.copy.clone(),
+                blob: tier.id_of(lost),
                 lost_shards: 0,
                 is_readable: lost.is_readable,
+                is_given_up: lost.is_given_up,
                 shards: Vec::new(),
-                tier: Some(tier.to_owned()),
+                tier: Some(tier.counts.tier.clone()),
             });
         }
         Ok(())

@@ -24,7 +24,8 @@ pub(super) async fn compare(job: &RestoreJob, result: &mut RestoreProgress) -> R
 fn note(counts: &TierCounts) -> String {
     let tier = &counts.tier;
     let versions = counted(counts.versions, "archived version");
-    match (&counts.error, counts.lost.versions, counts.offline_versions) {
+    let lost = counts.lost.versions + counts.given_up_versions;
+    match (&counts.error, lost, counts.offline_versions) {
         (Some(error), ..) => format!(
             "Warning: the cold tier {tier} should have {versions}, but could not be checked ({error}). Run `cairn \
              admin fsck` once the tier works."

@@ -42,11 +42,14 @@ pub(super) fn compare(cli: &Cli) -> Result<Vec<TierCounts>> {
 pub(in crate::operator) fn line(counts: &TierCounts) -> String {
     let versions = counted(counts.versions, "archived version");
     let mut parts = vec![format!("{versions} ({})", Size(counts.bytes))];
-    if counts.is_whole() {
+    if counts.is_whole() && counts.given_up_versions == 0 {
         parts.push("none missing".to_owned());
     }
     if counts.lost.versions > 0 {
         parts.push(format!("{} missing or damaged", counts.lost.versions));
+    }
+    if counts.given_up_versions > 0 {
+        parts.push(format!("{} lost and given up", counts.given_up_versions));
     }
     if counts.offline_versions > 0 {
         let count = counts.offline_versions;

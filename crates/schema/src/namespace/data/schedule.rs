@@ -3,8 +3,8 @@
 use cairn_types::id::{BucketId, UploadId};
 use cairn_types::lock::ObjectLock;
 use cairn_types::namespace::data::{
-    ArchivedVersion, KeyHistory, LifecycleQuery, LifecycleView, ObjectSummary, ScheduledKey, UnreferencedCopy,
-    VersionSummary,
+    ArchivedVersion, KeyHistory, LifecycleQuery, LifecycleView, ObjectSummary, ScheduledKey,
+    UnreferencedCopy, VersionSummary,
 };
 use cairn_types::time::Timestamp;
 
