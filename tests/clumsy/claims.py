@@ -8,6 +8,7 @@ import time
 from http.client import HTTPConnection
 from pathlib import Path
 
+from archives import find_lost_archive
 from client import BUCKET, Client
 from key_model import read
 from machine import Configuration, Machine
@@ -29,6 +30,7 @@ ANNOUNCED_FINDINGS = {
     "disk-out-of-service",
     "histories-differ",
     "quiet-in-use",
+    "tier-failing",
 }
 ANNOUNCE_SECONDS = 20
 # Number of messages after which the cap may delay the next.
@@ -141,6 +143,7 @@ def restore_elsewhere(owner: Owner, point_ms: int) -> str | None:
             restore(owner, machine, point_ms)
             or start_and_compare(owner, machine, owner.true_time(point_ms))
             or find_miscount(owner.status(), point_ms, machine.client)
+            or find_lost_archive(owner.model, machine.client, owner.true_time(point_ms))
         )
 
 

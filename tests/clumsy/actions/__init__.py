@@ -1,5 +1,18 @@
 """The steps of the operator of a single server. Importing a module adds its actions to `owner.ACTIONS`."""
 
-from actions import backups, buckets, clocks, copies, disks, files, growth, keys, mounts, moves, sleep
+from actions import backups, buckets, clocks, copies, disks, files, growth, keys, mounts, moves, sleep, tiers
 
-__all__ = ["backups", "buckets", "clocks", "copies", "disks", "files", "growth", "keys", "mounts", "moves", "sleep"]
+__all__ = [
+    "backups",
+    "buckets",
+    "clocks",
+    "copies",
+    "disks",
+    "files",
+    "growth",
+    "keys",
+    "mounts",
+    "moves",
+    "sleep",
+    "tiers",
+]

@@ -108,6 +108,8 @@ fn next_leader_restores_and_deletes_what_its_predecessor_has_archived() {
     assert!(wait::until(TIMEOUT, || send(request("GET")).status == 403));
     await_stored_mib(&cluster, &[0, 0]);
     assert!(wait::until(TIMEOUT, || copies().len() == 1));
+    let report = cluster.admin_stdout(&["fsck"]);
+    assert!(report.contains("tier cold: 1 archived version"), "{report}");
 
     let status = cluster.wait_for_status("all groups have three voters", |status| {
         status.is_led() && status.groups.iter().all(|group| group.voters.len() == 3)
@@ -121,6 +123,13 @@ fn next_leader_restores_and_deletes_what_its_predecessor_has_archived() {
     assert!(wait::until(TIMEOUT, || send(request("GET")).body == content));
     assert_eq!(send(request("DELETE")).status, 204);
     assert!(wait::until(TIMEOUT, || copies().is_empty()));
+
+    tier.kill();
+    let put = request("PUT").header("x-amz-storage-class", "GLACIER");
+    assert_eq!(send(put.body("waits for the tier")).status, 200);
+    cluster.wait_for_status("a metadata node reports the tier", |status| {
+        status.reports("to the cold tier cold fail")
+    });
     cluster.finish(&[]);
 }
 

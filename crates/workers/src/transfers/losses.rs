@@ -37,10 +37,17 @@ impl Transfers {
     /// Whether a recent download has found the copy damaged.
     pub(super) async fn is_known_damaged(&self, copy: &RemoteCopy) -> Result<bool, QueryError> {
         let pause = self.damaged.lock().get(&copy.id).copied();
-        match pause.filter(|pause| self.meta.clock().monotonic() < pause.until) {
-            Some(pause) => Ok(TierState::load(&self.records()).await?.request == pause.request),
-            None => Ok(false),
+        let Some(pause) = pause.filter(|pause| self.meta.clock().monotonic() < pause.until) else {
+            return Ok(false);
+        };
+        let request = TierState::load(&self.records()).await?.request;
+        if request != pause.request {
+            // A request during the download that follows must end the next pause too.
+            let until = Duration::ZERO;
+            let ended = DownloadPause { until, request };
+            self.damaged.lock().insert(copy.id, ended);
         }
+        Ok(request == pause.request)
     }
 
     /// Records the loss of a copy of `len` bytes, if that has caused the failure of its download. Damaged bytes are
@@ -64,10 +71,11 @@ impl Transfers {
         if is_damaged {
             let now = self.meta.clock().monotonic();
             let mut pauses = self.damaged.lock();
+            let earlier = pauses.remove(&error.copy.id);
             pauses.retain(|_, pause| now < pause.until);
             let pause = DownloadPause {
                 until: now + day,
-                request: state.request,
+                request: earlier.map_or(state.request, |earlier| earlier.request),
             };
             if pauses.len() < PAUSED_MAX {
                 pauses.insert(error.copy.id, pause);

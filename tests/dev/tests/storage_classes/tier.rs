@@ -1,5 +1,7 @@
 //! Archiving to a cold tier, restores, and failures of either side.
 
+mod watching;
+
 use std::fs;
 
 use base64::Engine;
@@ -37,6 +39,10 @@ struct Pair {
 
 impl Pair {
     fn start(label: &str) -> Self {
+        Self::start_with(label, |_, options| options)
+    }
+
+    fn start_with(label: &str, configure: impl FnOnce(&Scratch, Options) -> Options) -> Self {
         let own = Scratch::new(label);
         let remote = Scratch::new(&format!("{label}-remote"));
         let tier = start_with_bucket(&Options::new(&remote, remote.disks(1)));
@@ -51,7 +57,7 @@ impl Pair {
             )
             .env("CAIRN_TIERS_COLD_ACCESS_KEY", ACCESS_KEY)
             .env("CAIRN_TIERS_COLD_SECRET_KEY_FILE", secret.to_str().unwrap());
-        let server = start_with_bucket(&options);
+        let server = start_with_bucket(&configure(&own, options));
         admin(&server, MAP_GLACIER);
         Self {
             server,
@@ -176,9 +182,11 @@ fn damaged_or_missing_copy_is_not_restored_until_it_is_put_back() {
         assert_eq!(restore_header(server, "key"), "ongoing-request=\"true\"");
         assert_listed(server, "<IsRestoreInProgress>true<");
         assert_eq!(restore(server, "key", LONG), 409);
+        eventually(server, || problems(server) == ["unreadable-versions"]);
 
         succeed(tier, object("PUT", &copy).body(content.clone()));
         await_restore(server, "key", &content);
+        eventually(server, || problems(server).is_empty());
         assert_listed(server, ">false</IsRestoreInProgress><RestoreExpiryDate>");
         assert_eq!(restore(server, "key", 1), 200);
         eventually(server, || is_archived(server, "key"));
@@ -408,4 +416,14 @@ fn await_restore(server: &Server, key: &str, content: &[u8]) {
 fn failures(server: &Server, operation: &str) -> u64 {
     let labels = [("tier", "cold"), ("operation", operation)];
     server.scrape().count("cairn_tier_failures_total", &labels)
+}
+
+/// Returns the kinds of the problems in the status that concern the tier.
+fn problems(server: &Server) -> Vec<String> {
+    let status: serde_json::Value = serde_json::from_str(&server.admin_status()).unwrap();
+    let findings = status["findings"].as_array().unwrap().iter();
+    findings
+        .filter(|finding| finding["subject"] == "cold" && finding["warning"] == false)
+        .map(|finding| finding["kind"].as_str().unwrap().to_owned())
+        .collect()
 }
