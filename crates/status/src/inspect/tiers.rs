@@ -52,7 +52,7 @@ fn is_running(status: &ClusterStatus, name: &str) -> bool {
 
 fn broken(tier: &str, cause: String) -> Finding {
     FindingKind::TierFailing.about(tier, cause).cure_with(
-        format!("check its server, and compare its address and key with tiers.{tier}"),
+        format!("check its server, and the address and key in tiers.{tier}"),
         "cairn admin config show",
     )
 }

@@ -56,6 +56,7 @@ pub(super) async fn run(transfers: &Transfers, is_responsible: &IsResponsible, n
         let is_root_leader = is_responsible(GroupId::ROOT);
         match run.perform(prober.advance(is_root_leader)).await {
             Ok(_) if transfers.tiers.buckets.is_empty() => return,
+            Ok(false) if prober.failures().is_empty() => run.stand_by(),
             Ok(false) => run.skip(),
             Ok(true) => {
                 if let Some(failure) = prober.failures().first() {
