@@ -106,7 +106,11 @@ impl<'a> Copier<'a> {
     ) -> Result<Original<'v>, Failure> {
         let archived = Box::pin(ArchivedBytes::find(&self.destination.store, version)).await?;
         let bodies = self.saved.bodies(version).await?;
-        for body in bodies.iter().filter(|_| archived.is_none()) {
+        let from_point = match archived {
+            Some(_) => &[],
+            None => bodies.as_slice(),
+        };
+        for body in from_point {
             for extent in extents(&body.content) {
                 if self.saved.point.reader.blob(extent.blob).await?.is_none() {
                     return Err(Failure::skip(

@@ -183,12 +183,7 @@ impl Comparison<'_> {
             if counts.error.is_some() {
                 continue;
             }
-            let compared = async {
-                let bucket = bucket_of(buckets, name)?;
-                list(bucket, &window.range, copies, counts).await?;
-                confirm_losses(bucket, copies, counts.lost.versions).await
-            };
-            match compared.await {
+            match compare_copies(buckets, &window.range, copies, counts).await {
                 Ok(ids) => lost.extend(ids),
                 Err(error) => counts.error = Some(reason_of(&error)),
             }
@@ -275,6 +270,18 @@ async fn scan(
         }
     }
     Ok(())
+}
+
+/// Compares the copies of one window with the tier of `counts`. Returns the ids of those that are lost.
+async fn compare_copies(
+    buckets: &BTreeMap<String, Bucket>,
+    range: &RangeInclusive<u128>,
+    copies: &mut BTreeMap<u128, ExpectedCopy>,
+    counts: &mut TierCounts,
+) -> io::Result<Vec<u128>> {
+    let bucket = bucket_of(buckets, &counts.tier)?;
+    list(bucket, range, copies, counts).await?;
+    confirm_losses(bucket, copies, counts.lost.versions).await
 }
 
 /// Lists the objects of the copies with ids in `range`. Enters those of `copies` there, and counts the others.
