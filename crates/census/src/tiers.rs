@@ -405,7 +405,10 @@ mod tests {
         tier.add_lost(tier.judge(lost(2), &given_up), 1);
 
         assert_eq!(tier.lost, [lost(2)]);
-        assert_eq!((tier.counts.lost.versions, tier.counts.given_up_versions), (1, 1));
+        assert_eq!(
+            (tier.counts.lost.versions, tier.counts.given_up_versions),
+            (1, 1)
+        );
     }
 
     #[test]

@@ -69,7 +69,8 @@ pub use lifecycle::Lifecycle;
 pub use planner::Planner;
 pub use recoder::{CallRecoder, Recoder};
 pub use transfers::{
-    BackupPoints, CopyHolder, TierAccess, TierGuard, TierWatchSettings, Transfers, compare_tiers, verified_pieces,
+    BackupPoints, CopyHolder, TierAccess, TierGuard, TierWatchSettings, Transfers, compare_tiers,
+    verified_pieces,
 };
 pub use uploads::UploadExpiry;
 

@@ -41,7 +41,10 @@ impl Transfers {
         if self.is_known_damaged(&archive.copy).await? {
             return Err(TransferError::Postponed);
         }
-        match self.restore_bodies(target, attempt, &version, archive).await {
+        match self
+            .restore_bodies(target, attempt, &version, archive)
+            .await
+        {
             Ok(()) => Ok(self.forget_loss(&archive.copy).await?),
             Err(TransferError::Tier(error)) => {
                 let len = RemoteCopy::len_for(&version);

@@ -42,7 +42,8 @@ impl<'a> ArchivedBytes<'a> {
         };
         let has_len = found.series().has_len(RemoteCopy::len_for(version)).await;
         if !has_len.map_err(|reason| failed(archive, reason))? {
-            let reason = "the copy is lost, and only a point from before it was archived has its data";
+            let reason =
+                "the copy is lost, and only a point from before it was archived has its data";
             return Err(failed(archive, io::Error::other(reason)));
         }
         Ok(Some(found))
@@ -64,7 +65,9 @@ impl<'a> ArchivedBytes<'a> {
             Content::Inline(_) | Content::Extents(_) | Content::Archived => self.whole(),
         };
         let archive = self.archive;
-        pieces.map_err(move |reason| failed(archive, reason)).boxed()
+        pieces
+            .map_err(move |reason| failed(archive, reason))
+            .boxed()
     }
 
     fn whole(&self) -> BoxStream<'_, io::Result<Bytes>> {

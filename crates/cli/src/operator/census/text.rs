@@ -103,7 +103,10 @@ impl FsckReport {
     fn tier_lines(&self) -> Vec<String> {
         let mut lines: Vec<_> = self.tiers.iter().map(tiers::line).collect();
         let lost: u64 = self.tiers.iter().map(|tier| tier.lost.versions).sum();
-        let listed = self.affected.iter().filter(|blob| blob.tier.is_some() && !blob.is_given_up);
+        let listed = self
+            .affected
+            .iter()
+            .filter(|blob| blob.tier.is_some() && !blob.is_given_up);
         if let unlisted @ 1.. = lost.saturating_sub(listed.count() as u64) {
             lines.push(format!(
                 "{unlisted} of the lost archived versions are not listed: restore, delete or give up the others, and repeat this"
