@@ -137,14 +137,13 @@ pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, Ch
         namer: Namer::new(buckets.clone(), request.list_limit),
     };
     steps::run(&mut count, time_limit).await?;
-    let end = match count.pause() {
-        Some(paused) => paused,
-        None => {
-            count.add_archived().await?;
-            StepEnd::Finished {
-                totals: read_totals(&buckets, bucket.as_deref()).await?,
-                now_ms: clock.now().as_millis(),
-            }
+    let end = if let Some(paused) = count.pause() {
+        paused
+    } else {
+        count.add_archived().await?;
+        StepEnd::Finished {
+            totals: read_totals(&buckets, bucket.as_deref()).await?,
+            now_ms: clock.now().as_millis(),
         }
     };
     Ok(Step {

@@ -59,7 +59,7 @@ impl Transfers {
         day: Duration,
     ) -> TransferError {
         let source = error.reason.get_ref();
-        let is_damaged = source.is_some_and(|source| source.is::<WrongDigest>());
+        let is_damaged = matches!(source, Some(source) if source.is::<WrongDigest>());
         if !is_damaged && !self.is_missing(&error, len).await {
             return TransferError::Tier(error);
         }
