@@ -37,6 +37,7 @@ use crate::partial::PartialRestores;
 pub use crate::retention::Retention;
 use crate::verification::{Share, Verification};
 use agenda::Agenda;
+pub(crate) use agenda::is_saving;
 pub use local::{LocalMetadata, LocalNode};
 pub(crate) use lookout::{Depth, Lookout};
 pub use parts::{DeletionCheck, ScheduleParts, ScheduleSettings};

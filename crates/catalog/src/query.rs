@@ -1,6 +1,7 @@
 //! Answers queries from the rows of a group.
 
 mod accounts;
+pub(crate) mod archived;
 mod blob_entries;
 mod blobs;
 mod bucket;

@@ -28,6 +28,7 @@ use cairn_startup::services::Services;
 use cairn_startup::settings;
 use cairn_startup::store_settings;
 use cairn_startup::system::shutdown;
+use cairn_startup::workers::WorkerParts;
 use cairn_status::inspect::SelfChecks;
 use cairn_storage::{Compute, Repair};
 use cairn_types::id::{ClusterId, NodeId};
@@ -232,15 +233,13 @@ impl Roles {
         services: &Services,
         admin: &Admin,
     ) {
-        let all = Arc::new(|_| true);
         let tasks = &self.client_tasks;
-        self.clients.start_workers(
-            config,
-            self.clients.recoder(self.engine.clone()),
-            remotes,
-            all,
-            tasks,
-        );
+        let workers = WorkerParts {
+            recoder: self.clients.recoder(self.engine.clone()),
+            keys: services.master_keys.as_ref().map(|keys| keys.ring.clone()),
+            is_responsible: Arc::new(|_| true),
+        };
+        self.clients.start_workers(config, workers, remotes, tasks);
         let running = self.supervisor.running.subscribe();
         let replicas = &self.supervisor.replicas;
         let engine = self.engine.clone();

@@ -1,6 +1,20 @@
 """The steps of the operator of a single server. Importing a module adds its actions to `owner.ACTIONS`."""
 
-from actions import backups, buckets, clocks, copies, disks, emergencies, files, growth, keys, mounts, moves, sleep
+from actions import (
+    backups,
+    buckets,
+    clocks,
+    copies,
+    disks,
+    emergencies,
+    files,
+    growth,
+    keys,
+    mounts,
+    moves,
+    sleep,
+    tiers,
+)
 
 __all__ = [
     "backups",
@@ -15,4 +29,5 @@ __all__ = [
     "mounts",
     "moves",
     "sleep",
+    "tiers",
 ]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use cairn_admin_api::status::FullBackup;
-use cairn_cluster_client::WorkRecords;
+use cairn_cluster_client::{MetaClient, WorkRecords};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
@@ -51,6 +51,13 @@ impl AgendaRecord {
         state.is_pruning = self.pruning.is_some();
         state.pruning_error.clone_from(&self.pruning_error);
     }
+}
+
+/// Returns whether a point was begun and not finished. Any process may call this.
+pub(crate) async fn is_saving(meta: &MetaClient) -> Result<bool> {
+    let value = WorkRecords::new(meta.clone()).get(RECORD).await?;
+    let found = value.and_then(|value| serde_json::from_slice::<AgendaRecord>(&value).ok());
+    Ok(found.is_some_and(|found| found.is_saving))
 }
 
 impl Agenda {

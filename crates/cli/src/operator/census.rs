@@ -3,6 +3,7 @@
 pub(super) mod count;
 mod giving_up;
 pub(super) mod text;
+pub(super) mod tiers;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -84,8 +85,10 @@ pub(super) fn run(cli: &Cli, arguments: &CensusArguments) -> Result<ExitCode> {
     Ok(exit_code(census.counts.under_replicated_versions == 0))
 }
 
-/// Lists the versions that lack shards, and the shards that lack a version.
+/// Lists the versions that lack shards or their copies in cold tiers, and the shards that lack a version.
 pub(super) fn fsck(cli: &Cli, arguments: &FsckArguments) -> Result<ExitCode> {
+    // The count includes the result. The disks are checked even if the metadata cannot store the request.
+    let compared = tiers::compare(cli);
     if let Some(path) = &arguments.give_up {
         let (_, list) = count("fsck", cli, Scope::default(), Some(giving_up::LIST_LIMIT))?;
         return giving_up::run(cli, list, path, arguments.consent);
@@ -102,14 +105,14 @@ pub(super) fn fsck(cli: &Cli, arguments: &FsckArguments) -> Result<ExitCode> {
         })
     };
     Driver::new("fsck").run(async || Ok(search.step(&cli.api).await?), progress)?;
-    let report = FsckReport::new(census, affected, search.strays);
+    let report = FsckReport::new(census, affected, search.strays, compared);
     if cli.json {
         cli.print(&report, String::new)?;
     } else {
         let status = fetch(cli)?;
         cli.print(&report, || FsckText(&report, &status).to_string())?;
     }
-    Ok(exit_code(report.counts.is_whole()))
+    Ok(exit_code(report.is_whole()))
 }
 
 /// Shows the effects of a loss.
