@@ -52,7 +52,7 @@ use cairn_types::id::{ClusterId, NodeId};
 use futures::future::LocalBoxFuture;
 use tokio::sync::watch;
 
-use discovery::DiscoveredCluster;
+use discovery::{DiscoveredCluster, Rediscovery};
 use members::{KnownMembers, MemberFiles, MemberKeeper};
 pub(crate) use restore::{check_members_are_new, check_nobody_runs, offered_disks};
 use stopping::Stop;
@@ -231,13 +231,20 @@ impl Process {
         tasks: &Tasks,
         on_found: impl Fn(&[(NodeId, String)]) + Send + 'static,
     ) {
-        let rediscovery = discovery::Rediscovery {
+        let rediscovery = self.rediscovery(client, cluster, dialer);
+        tasks.spawn_essential("seek metadata nodes", async move {
+            match rediscovery.run(on_found).await {}
+        });
+    }
+
+    /// Creates the search for the metadata nodes. Every client that waits indefinitely for them needs one.
+    fn rediscovery(&self, client: &MetaClient, cluster: ClusterId, dialer: &Dialer) -> Rediscovery {
+        Rediscovery {
             cluster,
             members: self.members.clone(),
             dialer: dialer.clone(),
             client: client.clone(),
-        };
-        tasks.spawn_essential("seek metadata nodes", rediscovery.run(on_found));
+        }
     }
 
     /// Starts a task that keeps the present metadata nodes in `files`, for the next start.

@@ -1,6 +1,7 @@
 //! Cluster discovery. A starting process has only the addresses of its known members, and queries them for
 //! the cluster's identity and its current metadata nodes.
 
+use std::convert::Infallible;
 use std::error::Error;
 use std::time::Duration;
 
@@ -232,7 +233,7 @@ impl MemberResponse {
 
 impl Rediscovery {
     /// Runs forever. Passes new addresses to the client and to `on_found`.
-    pub(super) async fn run(self, on_found: impl Fn(&[(NodeId, String)])) {
+    pub(super) async fn run(self, on_found: impl Fn(&[(NodeId, String)])) -> Infallible {
         // Nodes from before a restore must not be taken for the cluster while the restored ones are silent.
         let first = self.members.identify(&self.dialer, None).await;
         let mut restored_ms = first.map_or(0, |first| last_restore_ms(&first, self.cluster));

@@ -46,9 +46,15 @@ async fn recorded_directories(process: &Process) -> Result<Vec<PathBuf>> {
     let dialer = process.transport.dialer();
     let discovered = find_cluster(process, &dialer).await?;
     let unknown = NodeId::new(random::u64());
-    let caller = CallerIdentity::new(discovered.identity.id, unknown, Role::Storage);
+    let cluster = discovered.identity.id;
+    let caller = CallerIdentity::new(cluster, unknown, Role::Storage);
     let client = process.meta_client(caller, &dialer, &discovered)?;
-    let layout = load_topology(&client).await.current();
+    // In a new cluster, the member that has responded may be a follower that cannot name the others yet.
+    let rediscovery = process.rediscovery(&client, cluster, &dialer).run(|_| {});
+    let layout = tokio::select! {
+        topology = load_topology(&client) => topology.current(),
+        never = Box::pin(rediscovery) => match never {},
+    };
     let config = &process.config;
     let known = &config.storage.directories;
     Ok(directories::recorded(&layout, &config.node.name, known, LABEL_TIMEOUT).await)
