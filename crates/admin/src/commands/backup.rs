@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
-use cairn_admin_api::backup::{BackupCall, PointList, PointsRequest};
+use cairn_admin_api::backup::{BackupCall, NO_DESTINATION, PointList, PointsRequest};
 use cairn_admin_api::status::{FindingKind, FullBackup};
 use cairn_status::inspect::backup::history::{NO_BACKUP_WHILE_QUIET, follows_from_quiet};
 use cairn_status::inspect::backup::metadata::{Backup, NO_BACKUP, writer};
@@ -30,6 +30,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Time for which a report waits for a look at the place. After it, the report shows the result of the last look.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(3);
+
+const UNAGREED_DESTINATION: &str =
+    "the metadata nodes have not agreed on backup.destination yet: see `cairn admin status`";
 
 /// Request for a new snapshot, or for a trial restore alone.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -201,7 +204,13 @@ async fn try_request(manager: &ClusterManager, body: BackupRequest) -> Result<Ba
     let requested_ms = if views::combine(&metadata).is_some() {
         let verifies = body.is_verify_only;
         let call = BackupCall::Request { verifies };
-        manager.call_backup(&call).await?
+        match manager.call_backup(&call).await {
+            // A node that is starting shows its own destination before the leader has adopted it.
+            Err(ChangeError::Refused(reason)) if reason == NO_DESTINATION => {
+                return Err(ChangeError::Unavailable(UNAGREED_DESTINATION.to_owned()));
+            }
+            reply => reply?,
+        }
     } else {
         request_snapshot(manager, &metadata, body).await?
     };
