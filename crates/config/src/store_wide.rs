@@ -42,6 +42,15 @@ const START_SETTINGS: [&str; 6] = [
     "backup.max_held_bytes",
 ];
 
+/// Keys of the files whose secret travels as it is, each with a key of the same section that names its receiver.
+const SENT_FILES: [(&str, &str); 5] = [
+    ("smtp_password_file", "smtp_url"),
+    ("token_file", "url"),
+    ("proxy_login_file", "proxy"),
+    ("web_identity_token_file", "sts_address"),
+    ("web_identity_token_file", "endpoint"),
+];
+
 /// Values by the full names of their settings. They include secrets, so never log them.
 pub type Values = BTreeMap<String, String>;
 
@@ -128,6 +137,13 @@ pub fn is_secret(name: &str) -> bool {
         Some("url" | "token") => is_receiver,
         _ => SECRETS.contains(&name),
     }
+}
+
+/// Returns the settings that name a file whose content is sent to the server in the setting `address`.
+pub fn files_sent_to(address: &str) -> impl Iterator<Item = String> {
+    let (section, key) = address.rsplit_once('.').unwrap_or_default();
+    let sent = SENT_FILES.iter().filter(move |(_, to)| *to == key);
+    sent.map(move |(file, _)| format!("{section}.{file}"))
 }
 
 /// Returns the text that may be shown for the value of a setting.

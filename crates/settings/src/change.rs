@@ -123,7 +123,16 @@ impl Change {
         }
         let names = record.entries.keys().chain(next.entries.keys());
         let changed = names.filter(|name| record.entries.get(*name) != next.entries.get(*name));
-        let changed = changed.cloned().collect();
+        let changed: BTreeSet<String> = changed.cloned().collect();
+        for name in &changed {
+            let mut files = store_wide::files_sent_to(name);
+            if let Some(file) = files.find(|file| next.entries.contains_key(file)) {
+                return Err(format!(
+                    "{name} receives the content of {file}, so no command can change it while that is set: change \
+                     it in the configuration file, or remove {file}"
+                ));
+            }
+        }
         Ok((next, changed))
     }
 }
@@ -335,6 +344,26 @@ mod tests {
         assert_eq!(changed(&second, &record).unwrap(), ["tiers.a.url"]);
         for mistyped in ["backup.retension", "tiers.c", ""] {
             assert!(changed(&change(&[], &[mistyped]), &record).is_err());
+        }
+    }
+
+    #[test]
+    fn secret_file_is_not_sent_to_another_address() {
+        for (file, address) in [
+            ("backup.web_identity_token_file", "backup.sts_address"),
+            ("tiers.a.web_identity_token_file", "tiers.a.endpoint"),
+            ("alerts.smtp_password_file", "alerts.smtp_url"),
+            ("alerts.proxy_login_file", "alerts.proxy"),
+            ("alerts.webhooks.a.token_file", "alerts.webhooks.a.url"),
+        ] {
+            // A restore leaves such an entry without its pin.
+            let mut record = Record::default();
+            let entry = Entry::new("/secret".to_owned(), false);
+            record.entries.insert(file.to_owned(), entry);
+            let set = [(address, "https://other.invalid")];
+            let error = changed(&change(&set, &[]), &record).unwrap_err();
+            assert!(error.contains("receives the content of"), "{error}");
+            assert_eq!(changed(&change(&set, &[file]), &record).unwrap().len(), 2);
         }
     }
 
