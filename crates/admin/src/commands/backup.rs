@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::backup::{
-    BackupCall, DrillRequest, DrillStep, PointList, PointsRequest, PruneOrder, PruneRequest,
+    BackupCall, DrillRequest, DrillStep, NO_DESTINATION, PointList, PointsRequest, PruneOrder, PruneRequest,
     PruneReview,
 };
 use cairn_admin_api::status::{BackupGapKind, FindingKind, FullBackup};
@@ -34,6 +34,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Time for which a report waits for a look at the place. After it, the report shows the result of the last look.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(3);
+
+const UNAGREED_DESTINATION: &str =
+    "the metadata nodes have not agreed on backup.destination yet: see `cairn admin status`";
 
 /// Request for a new snapshot, or for a trial restore alone.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -222,7 +225,13 @@ async fn try_request(manager: &ClusterManager, body: BackupRequest) -> Result<Ba
     let requested_ms = if views::combine(&metadata).is_some() {
         let verifies = body.is_verify_only;
         let call = BackupCall::Request { verifies };
-        manager.call_backup(&call).await?
+        match manager.call_backup(&call).await {
+            // A node that is starting shows its own destination before the leader has adopted it.
+            Err(ChangeError::Refused(reason)) if reason == NO_DESTINATION => {
+                return Err(ChangeError::Unavailable(UNAGREED_DESTINATION.to_owned()));
+            }
+            reply => reply?,
+        }
     } else {
         request_snapshot(manager, &metadata, body).await?
     };
