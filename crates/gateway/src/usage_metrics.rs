@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use cairn_cluster_client::{AllGroups, TopologyCache};
 use cairn_engine::Engine;
-use cairn_policy::CanonicalId;
+use cairn_identity::managed;
+use cairn_policy::{CanonicalId, Identity};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_runtime::{Metrics, Tasks};
 use cairn_s3::code::Code;
@@ -85,9 +86,11 @@ impl UsageMetrics {
         }
     }
 
-    /// Counts a request that the credentials of `owner` have signed.
-    pub(crate) fn count_for_owner(&self, owner: &CanonicalId, usage: RequestUsage) {
+    /// Counts a signed request for the signer's account, or for the namespace whose access the signer is.
+    pub(crate) fn count_for_owner(&self, signer: &Identity, usage: RequestUsage) {
         if self.counts_all {
+            let namespace = managed::charged_owner(signer);
+            let owner = namespace.as_ref().unwrap_or(&signer.id);
             self.owners.count([owner.as_str(), ""], owner, usage);
         }
     }

@@ -136,10 +136,7 @@ async fn serve_until_stopped(
     if !restore_unless_stopped(&plan, context, &mut signals).await? {
         return Ok(());
     }
-    let mut directories = prepare_directories(&plan.config, plan.kept_history.as_deref())?;
-    directories.memory = plan.memory.clone();
-    directories.accepts_outdated = plan.accepts_outdated;
-    directories.has_temporary_keys = plan.is_for_recovery;
+    let mut directories = planned_directories(&plan)?;
     protect_real_store(&mut plan, &directories)?;
     if let Some(target) = &plan.hand_over {
         hand_over::prepare(&mut directories, target)?;
@@ -227,6 +224,15 @@ async fn restore_unless_stopped(
             Ok(false)
         }
     }
+}
+
+/// Prepares the directories, with the choices of the command line.
+fn planned_directories(plan: &Plan) -> Result<Directories> {
+    let mut directories = prepare_directories(&plan.config, plan.kept_history.as_deref())?;
+    directories.memory = plan.memory.clone();
+    directories.accepts_outdated = plan.accepts_outdated;
+    directories.has_temporary_keys = plan.is_for_recovery;
+    Ok(directories)
 }
 
 /// Prepares the directories, and checks the region if they contain no cluster yet.

@@ -70,7 +70,7 @@ pub use planner::Planner;
 pub use recoder::{CallRecoder, Recoder};
 pub use transfers::{
     BackupPoints, CopyHolder, TierAccess, TierGuard, TierWatchSettings, Transfers, compare_tiers,
-    verified_pieces,
+    is_wrong_digest, verified_pieces,
 };
 pub use uploads::UploadExpiry;
 

@@ -43,6 +43,7 @@ use crate::recoder::Recoder;
 pub use compare::compare_tiers;
 pub use holds::{BackupPoints, CopyHolder};
 use losses::DownloadPauses;
+pub use losses::is_wrong_digest;
 pub use restore::verified_pieces;
 use tiers::{ActiveCopy, TierError, Tiers};
 pub use watch::TierWatchSettings;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::backup::{
-    BackupCall, DrillRequest, DrillStep, NO_DESTINATION, PointList, PointsRequest, PruneOrder, PruneRequest,
-    PruneReview,
+    BackupCall, DrillRequest, DrillStep, NO_DESTINATION, PointList, PointsRequest, PruneOrder,
+    PruneRequest, PruneReview,
 };
 use cairn_admin_api::status::{BackupGapKind, FindingKind, FullBackup};
 use cairn_status::inspect::backup::history::{NO_BACKUP_WHILE_QUIET, follows_from_quiet};

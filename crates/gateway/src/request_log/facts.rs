@@ -144,7 +144,7 @@ impl RequestFacts {
             sent_bytes: self.record.sent_bytes,
         };
         if let Some(identity) = &self.identity {
-            metrics.count_for_owner(&identity.id, usage);
+            metrics.count_for_owner(identity, usage);
         }
         let rules = match (&self.access, self.record.error) {
             (_, Some(error)) if error == Code::NoSuchBucket.name() => None,

@@ -22,6 +22,11 @@ const PAUSED_MAX: usize = 10_000;
 #[error("the copy is damaged: its SHA-256 differs from the recorded one")]
 pub(super) struct WrongDigest;
 
+/// Whether a download has failed because the bytes of the copy differ from those that were archived.
+pub fn is_wrong_digest(error: &std::io::Error) -> bool {
+    matches!(error.get_ref(), Some(source) if source.is::<WrongDigest>())
+}
+
 /// Pauses of the downloads of damaged copies, by id. Only a whole download shows the damage, and may cost money.
 pub(super) type DownloadPauses = Mutex<HashMap<u128, DownloadPause>>;
 
@@ -58,8 +63,7 @@ impl Transfers {
         len: u64,
         day: Duration,
     ) -> TransferError {
-        let source = error.reason.get_ref();
-        let is_damaged = matches!(source, Some(source) if source.is::<WrongDigest>());
+        let is_damaged = is_wrong_digest(&error.reason);
         if !is_damaged && !self.is_missing(&error, len).await {
             return TransferError::Tier(error);
         }

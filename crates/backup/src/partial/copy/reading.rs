@@ -1,17 +1,17 @@
 //! Reads the bytes of a present version, so that a restore calls nothing unchanged that a client could not get.
 
 use std::collections::BTreeSet;
-use std::io;
 
 use cairn_admin_api::ChangeError;
 use cairn_engine::ReadError;
-use cairn_runtime::{error_chain, threads};
+use cairn_runtime::error_chain;
 use cairn_s3_client::ObjectSeries;
 use cairn_types::archive::{Archive, RemoteCopy};
 use cairn_types::id::BlobId;
 use cairn_types::namespace::data::{PartContent, extents};
 use cairn_types::object::{Extent, ObjectVersion};
-use ring::digest::{Context, SHA256};
+use cairn_workers::{is_wrong_digest, verified_pieces};
+use futures::{TryStreamExt, future};
 
 use super::{Copier, LONG_BODY_LEN};
 use crate::partial::failure::Failure;
@@ -64,8 +64,12 @@ impl Copier<'_> {
             return Ok(has_len);
         }
         let _permit = self.long_bodies.acquire().await;
-        let compared = has_digest(series, len, &archive.digest).await;
-        compared.map_err(|error| unknown(&error.to_string()))
+        let pieces = verified_pieces(series, len, archive.digest);
+        match pieces.try_for_each(|_| future::ok(())).await {
+            Ok(()) => Ok(true),
+            Err(error) if is_wrong_digest(&error) => Ok(false),
+            Err(error) => Err(unknown(&error.to_string())),
+        }
     }
 
     async fn read_through(&self, extent: &Extent) -> Result<(), ReadError> {
@@ -78,17 +82,4 @@ impl Copier<'_> {
         while blob.next().await?.is_some() {}
         Ok(())
     }
-}
-
-async fn has_digest(series: ObjectSeries<'_>, len: u64, expected: &[u8]) -> io::Result<bool> {
-    let mut reader = series.reader(len);
-    let mut digest = Context::new(&SHA256);
-    while let Some(bytes) = reader.next().await? {
-        let hash = move || {
-            digest.update(&bytes);
-            digest
-        };
-        digest = threads::spawn_blocking(hash).await?;
-    }
-    Ok(digest.finish().as_ref() == expected)
 }

@@ -47,7 +47,10 @@ fn fsck_and_the_scrub_find_lost_copies_which_end_when_they_are_put_back_or_delet
     succeed(&pair.tier, object("DELETE", &missing));
     let scrub = run(server, "scrub start --wait", 2);
     assert_eq!(scrub["tiers"][0]["lost"]["versions"], 1, "{scrub}");
-    succeed(&pair.tier, object("PUT", &short).body(content.slice(1..)));
+    succeed(
+        &pair.tier,
+        object("PUT", &short).body(content[1..].to_vec()),
+    );
     let report = run(server, "fsck", 2);
 
     assert_eq!(numbers(&report), [3, 2, 2], "{report}");
