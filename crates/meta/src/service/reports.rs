@@ -140,11 +140,8 @@ impl Reports for ReportService {
 
 fn is_too_long(report: &ProcessReport, role: Role) -> bool {
     let tiers_len_max = if role == Role::Meta { TIERS_LEN_MAX } else { 0 };
-    let lengths = [
-        report.restart_obstacle.len(),
-        report.settings_fault.len(),
-        report.unloaded_edit.len(),
-    ];
+    let mut copy = report.clone();
+    let lengths = TEXTS.map(|text| text(&mut copy).len());
     let texts_len = lengths.iter().sum::<usize>() + findings_len(report);
     lengths.iter().any(|len| *len > OBSTACLE_LEN_MAX)
         || report.encoded_len() > REPORT_LEN_MAX + tiers_len_max + texts_len

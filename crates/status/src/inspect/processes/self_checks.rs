@@ -40,9 +40,8 @@ impl SelfChecks {
     /// status shows one at a time.
     pub fn set_obstacle(&self, source: &'static str, obstacle: Option<String>) {
         let obstacles = &mut self.0.lock().obstacles;
-        if let Some(mut obstacle) = obstacle {
-            obstacle.truncate(obstacle.floor_char_boundary(OBSTACLE_LEN_MAX));
-            obstacles.insert(source, obstacle);
+        if let Some(obstacle) = obstacle {
+            obstacles.insert(source, cut_to_fit(obstacle));
         } else {
             obstacles.remove(source);
         }
@@ -51,17 +50,13 @@ impl SelfChecks {
     /// Records the path of the configuration file with the settings that were edited since the start, or that there
     /// are none. The text is cut after 400 bytes.
     pub fn set_unloaded_edit(&self, edit: Option<String>) {
-        let mut edit = edit.unwrap_or_default();
-        edit.truncate(edit.floor_char_boundary(OBSTACLE_LEN_MAX));
-        self.0.lock().unloaded_edit = edit;
+        self.0.lock().unloaded_edit = cut_to_fit(edit.unwrap_or_default());
     }
 
     /// Records a section of the store's settings that this gateway cannot use, with the cause, or that there is none.
     /// The text is cut after 400 bytes.
     pub fn set_settings_fault(&self, fault: Option<String>) {
-        let mut fault = fault.unwrap_or_default();
-        fault.truncate(fault.floor_char_boundary(OBSTACLE_LEN_MAX));
-        self.0.lock().settings_fault = fault;
+        self.0.lock().settings_fault = cut_to_fit(fault.unwrap_or_default());
     }
 
     /// Records a certificate in use, in place of the previous one of its setting.
@@ -131,6 +126,11 @@ impl SelfChecks {
     pub(crate) fn abandoned_uploads(&self) -> AbandonedUploads {
         self.0.lock().abandoned_uploads.clone()
     }
+}
+
+fn cut_to_fit(mut text: String) -> String {
+    text.truncate(text.floor_char_boundary(OBSTACLE_LEN_MAX));
+    text
 }
 
 #[cfg(test)]
