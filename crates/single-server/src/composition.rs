@@ -237,6 +237,7 @@ impl Roles {
         let workers = WorkerParts {
             recoder: self.clients.recoder(self.engine.clone()),
             keys: services.master_keys.as_ref().map(|keys| keys.ring.clone()),
+            settings: Arc::clone(&admin.settings),
             is_responsible: Arc::new(|_| true),
         };
         self.clients.start_workers(config, workers, remotes, tasks);

@@ -11,9 +11,10 @@ use cairn_crypto::KeyRing;
 use cairn_engine::{Dependencies, Engine, StragglerLimits};
 use cairn_lifecycle::Day;
 use cairn_runtime::{Metrics, Tasks};
+use cairn_settings::Keeper;
 use cairn_workers::{
-    BackupPoints, Collector, Converter, Coordinator, IsResponsible, Lifecycle, Recoder,
-    TierWatchSettings, Transfers, UploadExpiry, Workers, WorkersConfig,
+    BackupPoints, Collector, Converter, Coordinator, IsResponsible, Lifecycle, Recoder, TierAccess,
+    TierGuard, TierWatchSettings, Transfers, UploadExpiry, Workers, WorkersConfig,
 };
 
 use crate::clients::Clients;
@@ -31,6 +32,8 @@ pub struct WorkerParts {
     pub recoder: Recoder,
     /// Master keys, which open the points of the backup; `None` if the process has none.
     pub keys: Option<KeyRing>,
+    /// Settings that the store keeps.
+    pub settings: Arc<Keeper>,
     /// Selection of the groups that the process works for.
     pub is_responsible: IsResponsible,
 }
@@ -132,7 +135,7 @@ impl Clients {
             self.meta.clone(),
             self.topology.clone(),
             places.tiers.clone(),
-            places.shared.tier_guard(),
+            tier_guard(places, Arc::clone(&parts.settings)),
             self.context.metrics.clone(),
         );
         let points = self.backup_points(places, parts.keys.as_ref());
@@ -191,6 +194,22 @@ impl Clients {
         };
         Ok(Engine::new(parts, config))
     }
+}
+
+/// Returns the check that precedes each change of a cold tier. It refuses deletions while `[backup]` is in doubt, because
+/// this process may then not see the points that need a copy.
+fn tier_guard(places: &Places, settings: Arc<Keeper>) -> TierGuard {
+    let of_marks = places.shared.tier_guard();
+    Arc::new(move |tier, access| {
+        let mark_check = of_marks(tier, access);
+        let settings = Arc::clone(&settings);
+        Box::pin(async move {
+            if access == TierAccess::Delete && !settings.may_delete_backups().await {
+                return Ok(false);
+            }
+            mark_check.await
+        })
+    })
 }
 
 /// Returns the limits of an engine whose blobs need all their shards.

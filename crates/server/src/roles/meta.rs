@@ -155,7 +155,7 @@ async fn join(
     let keeper = hosted
         .follow_settings(process, &services, meta, tasks)
         .await;
-    start_workers(process, &clients, meta, tasks)?;
+    start_workers(process, &clients, meta, &keeper, tasks)?;
     let admin = process.start_admin(super::Role::Meta, &services, keeper, tasks);
     process.console.open(admin.clone());
     restoring::start_job(process, &clients, meta, tasks).await?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use cairn_meta::Meta;
 use cairn_runtime::Tasks;
+use cairn_settings::Keeper;
 use cairn_startup::clients::Clients;
 use cairn_startup::workers::WorkerParts;
 use cairn_workers::{CallRecoder, IsResponsible, Planner};
@@ -22,6 +23,7 @@ pub(super) fn start_workers(
     process: &Process,
     clients: &Clients,
     meta: &Arc<Meta>,
+    settings: &Arc<Keeper>,
     tasks: &Tasks,
 ) -> Result<()> {
     let config = &process.config;
@@ -56,6 +58,7 @@ pub(super) fn start_workers(
     let parts = WorkerParts {
         recoder: recoder.with_peers(meta.node(), call),
         keys: process.secrets.ring().cloned(),
+        settings: Arc::clone(settings),
         is_responsible,
     };
     clients.start_workers(config, parts, &process.remotes, tasks);
