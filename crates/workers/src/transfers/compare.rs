@@ -51,6 +51,8 @@ struct Comparison<'a> {
     /// Records at the start.
     state: &'a TierState,
     given_up: GivenUp,
+    /// Ids in `given_up` that were not found among the lost copies so far.
+    not_lost: BTreeSet<String>,
     tiers: BTreeMap<String, ComparedTier>,
     /// Those of `state.found_lost` that versions refer to.
     found_lost: BTreeSet<String>,
@@ -91,12 +93,14 @@ pub fn compare_tiers<'a>(
         let history = History::load(&records).await?;
         let layout = topology.refresh().await?;
         let mapped = mapped_tiers(&layout);
+        let given_up = GivenUp::load(meta).await?;
         let mut comparison = Comparison {
             schedule: Schedule::new(meta.clone()),
             groups: &layout.topology().data_groups,
             buckets,
             state: &state,
-            given_up: GivenUp::load(meta).await?,
+            not_lost: given_up.blobs.clone(),
+            given_up,
             tiers: BTreeMap::new(),
             found_lost: BTreeSet::new(),
         };
@@ -107,6 +111,7 @@ pub fn compare_tiers<'a>(
             comparison.tier(name).is_mapped = true;
         }
         comparison.run().await?;
+        forget_given_up(meta, comparison.not_lost, &comparison.tiers).await?;
         let scrub_requested = layout.controls().scrub_requested;
         let report = TierReport {
             history_ms: history.began_ms,
@@ -195,11 +200,13 @@ impl Comparison<'_> {
     async fn name_lost(&mut self, lost: &BTreeSet<u128>) -> Result<(), QueryError> {
         let tiers = &mut self.tiers;
         let given_up = &self.given_up;
+        let not_lost = &mut self.not_lost;
         scan(&self.schedule, self.groups, |group, version| {
             if lost.contains(&version.copy.id)
                 && let Some(tier) = tiers.get_mut(&version.copy.tier)
             {
                 let lost = tier.judge(describe(group, &version), given_up);
+                not_lost.remove(&tier.id_of(&lost));
                 tier.add_lost(lost, LISTED_MAX);
             }
         })
@@ -251,6 +258,29 @@ impl Window {
             }
         }
     }
+}
+
+/// Removes the copies that are back, or whose versions are deleted, from the record of what is given up. Otherwise they
+/// would fill it, and a second loss would not be reported. Blobs stay, and so do the copies in tiers that have failed.
+async fn forget_given_up(
+    meta: &MetaClient,
+    mut not_lost: BTreeSet<String>,
+    tiers: &BTreeMap<String, ComparedTier>,
+) -> Result<(), MutateError> {
+    not_lost.retain(|id| {
+        id.rsplit_once('/').is_some_and(|(name, _)| {
+            tiers
+                .get(name)
+                .is_none_or(|tier| tier.counts.error.is_none())
+        })
+    });
+    if not_lost.is_empty() {
+        return Ok(());
+    }
+    // An operator may have given up more during the comparison.
+    let mut record = GivenUp::load(meta).await?;
+    record.blobs.retain(|id| !not_lost.contains(id));
+    record.store(meta).await
 }
 
 /// Visits all archived versions.

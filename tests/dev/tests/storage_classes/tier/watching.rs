@@ -69,6 +69,23 @@ fn fsck_and_the_scrub_find_lost_copies_which_end_when_they_are_put_back_or_delet
 }
 
 #[test]
+fn copy_that_was_given_up_and_put_back_is_watched_again() {
+    let pair = Pair::start("tier-given-up");
+    let server = &pair.server;
+    let copy = archive(&pair, "one");
+    let content = succeed(&pair.tier, object("GET", &copy)).body;
+    succeed(&pair.tier, object("DELETE", &copy));
+    run(server, "fsck --give-up --yes", 0);
+    assert_eq!(run(server, "fsck", 0)["tiers"][0]["given_up_versions"], 1);
+
+    succeed(&pair.tier, object("PUT", &copy).body(content));
+    run(server, "fsck", 0);
+    succeed(&pair.tier, object("DELETE", &copy));
+
+    assert_eq!(run(server, "fsck", 2)["tiers"][0]["lost"]["versions"], 1);
+}
+
+#[test]
 fn copies_stay_for_the_points_that_need_them_and_each_restore_looks_for_them() {
     let pair = Pair::start_with("tier-points", with_backup);
     let server = &pair.server;
