@@ -12,7 +12,7 @@ use super::rules::Retention;
 use crate::archive::layout::key_of;
 use crate::archive::point::Point;
 use crate::archive::versions::{contents, is_hidden};
-use crate::archive::{Archive, Inventory, KnownSizes};
+use crate::archive::{Archive, Inventory, KnownSizes, VolumeLocks};
 use crate::error::Error;
 
 /// Number of points that are read at the same time.
@@ -45,6 +45,8 @@ pub(super) struct VolumeUse {
     len_bytes: u64,
     /// Whether the volume has its list, without which no backup can use it.
     pub(super) is_finished: bool,
+    /// Whether a lock is known to keep the volume in the place.
+    is_locked: bool,
     /// Numbers of the points that needed the volume at the time of the survey.
     pub(super) holders: Vec<u64>,
 }
@@ -108,6 +110,9 @@ impl Survey {
             }
             survey.points.insert(number, surveyed);
         }
+        if let Some(now_ms) = survey.place_now_ms() {
+            survey.add_locks(&Box::pin(VolumeLocks::load(archive)).await?, now_ms);
+        }
         Ok(survey)
     }
 
@@ -141,13 +146,14 @@ impl Survey {
     }
 
     /// Returns the bytes that are not needed once these points are gone, including those that no point needs now.
+    /// Volumes that are known to be locked do not count.
     pub(crate) fn unneeded_bytes(&self, deleted: &[u64]) -> u64 {
         if !self.are_needs_known_without(deleted) {
             return 0;
         }
         let deleted: BTreeSet<u64> = deleted.iter().copied().collect();
         let stays = |number: &u64| !deleted.contains(number) && self.contains(*number);
-        let volumes = self.volumes.values();
+        let volumes = self.volumes.values().filter(|volume| !volume.is_locked);
         let unneeded = volumes.filter(|volume| !volume.holders.iter().any(stays));
         unneeded.map(|volume| volume.len_bytes).sum()
     }
@@ -170,6 +176,7 @@ impl Survey {
             let volume = VolumeUse {
                 len_bytes,
                 is_finished: finished.contains(id),
+                is_locked: false,
                 holders: Vec::new(),
             };
             (id.clone(), volume)
@@ -181,6 +188,12 @@ impl Survey {
             used_bytes: inventory.len_bytes(),
             has_had_point: false,
             samples: Vec::new(),
+        }
+    }
+
+    fn add_locks(&mut self, locks: &VolumeLocks, now_ms: u64) {
+        for (id, volume) in &mut self.volumes {
+            volume.is_locked = locks.is_locked_after(id, now_ms);
         }
     }
 
