@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::rules::{DAY_MS, Period, Retention};
+use super::rules::{Period, Retention};
 
 /// Number of overdue points that are deleted at a time, so that a step of the clock does not end the history at once.
 const OVERDUE_MAX: usize = 2;
@@ -135,7 +135,7 @@ impl Plan {
     /// A point is *overdue* if the backups of every `interval_ms` should have deleted it long ago. Then the store was
     /// off, or its clock has jumped. Only a few of those are returned, and none unless `includes_overdue`.
     pub(crate) fn due(&self, interval_ms: u64, includes_overdue: bool) -> Vec<u64> {
-        let grace_ms = interval_ms.max(DAY_MS).saturating_mul(2);
+        let grace_ms = interval_ms.saturating_mul(2);
         let mut overdue_left = if includes_overdue { OVERDUE_MAX } else { 0 };
         let mut due = self.deletable(Protection::None, |fate| fate.expiry_ms);
         due.retain(|fate| {
@@ -242,6 +242,7 @@ fn numbers(fates: Vec<Fate>) -> Vec<u64> {
 mod tests {
     use super::*;
     use crate::archive::point::KeptPeriods;
+    use crate::retention::rules::DAY_MS;
 
     /// Monday, 1 January 2024.
     const NEW_YEAR: u64 = 19_723;
@@ -362,6 +363,18 @@ mod tests {
         assert_eq!(late.due(DAY_MS, true), [0, 1]);
         assert!(late.due(DAY_MS, false).is_empty());
         assert_eq!(late.expired().len(), 8);
+    }
+
+    #[test]
+    fn step_of_a_day_does_not_end_a_day_of_hourly_points() {
+        let hour_ms = DAY_MS / 24;
+        let hourly = |hour| StoredState {
+            time_ms: hour * hour_ms,
+            ..point(hour, days(1))
+        };
+        let stored: Vec<_> = (0..24).map(hourly).collect();
+        let late = Plan::new(&stored, days(1), None, 2 * DAY_MS);
+        assert_eq!(late.due(hour_ms, true), [0, 1]);
     }
 
     #[test]
