@@ -4,7 +4,7 @@
 
 use cairn_admin_api::ChangeError;
 use cairn_census::tiers::{TierCounts, TierState};
-use cairn_cluster_client::WorkRecords;
+use cairn_cluster_client::{Schedule, WorkRecords};
 use cairn_types::namespace::TIER_CHECK_VERSION;
 use serde::{Deserialize, Serialize};
 
@@ -45,6 +45,11 @@ pub(crate) async fn compare(
     let number = request.number.map_or(next, |number| number.min(next));
     if in_use.is_empty() || state.served_request() >= number {
         return Ok(ComparisonState::Finished(in_use));
+    }
+    // No comparison ends while a group does not reply, and the command must not wait for it forever.
+    let schedule = Schedule::new(admin.manager.meta.clone());
+    for &group in &layout.topology().data_groups {
+        schedule.unreferenced_copies(group, Some(u128::MAX)).await?;
     }
     // The late write of another command may have lowered the number.
     if state.request < number {
