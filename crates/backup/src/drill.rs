@@ -7,7 +7,7 @@
 mod catalog;
 mod reading;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,6 +17,7 @@ use cairn_admin_api::ChangeError;
 use cairn_admin_api::backup::{DrillFailure, DrillPlan, DrillReport, DrillRequest, DrillStep};
 use cairn_keys::Keys;
 use cairn_runtime::{error_chain, random};
+use cairn_s3_client::Bucket;
 use cairn_types::namespace::data::ListedVersion;
 use cairn_types::namespace::root::BucketEntry;
 use futures::{FutureExt, StreamExt, stream};
@@ -42,6 +43,8 @@ const FAILURES_MAX: usize = 20;
 pub(crate) struct Drills {
     /// Master keys and Vault of this process.
     keys: Keys,
+    /// Cold tiers by name.
+    tiers: Arc<BTreeMap<String, Bucket>>,
     jobs: Jobs<DrillRequest, DrillResult>,
 }
 
@@ -56,6 +59,7 @@ struct DrillResult {
 struct Drill {
     site: Arc<Site>,
     keys: Keys,
+    tiers: Arc<BTreeMap<String, Bucket>>,
     archive: Archive,
     point: Point,
     read_bytes: Arc<AtomicU64>,
@@ -73,6 +77,7 @@ impl Drills {
         let clock = Arc::clone(parts.origin.meta.clock());
         Self {
             keys: parts.identities.keys().clone(),
+            tiers: Arc::new(parts.tiers.clone()),
             jobs: Jobs::new("drill", 1, parts.tasks.clone(), clock),
         }
     }
@@ -98,7 +103,8 @@ impl Drills {
         };
         let work = |read_bytes| {
             let keys = self.keys.clone();
-            perform(Arc::clone(site), keys, request.clone(), read_bytes).boxed()
+            let tiers = Arc::clone(&self.tiers);
+            perform(Arc::clone(site), keys, tiers, request.clone(), read_bytes).boxed()
         };
         Ok(match self.jobs.follow(run, &request, work).await? {
             JobState::Running { done_bytes } => DrillStep::Running {
@@ -123,6 +129,7 @@ async fn find(site: &Site, request: &DrillRequest) -> Result<(Archive, Point), C
 async fn perform(
     site: Arc<Site>,
     keys: Keys,
+    tiers: Arc<BTreeMap<String, Bucket>>,
     request: DrillRequest,
     read_bytes: Arc<AtomicU64>,
 ) -> Result<DrillResult, ChangeError> {
@@ -130,6 +137,7 @@ async fn perform(
     let drill = Drill {
         site,
         keys,
+        tiers,
         archive,
         point,
         read_bytes,
@@ -227,6 +235,7 @@ impl Drill {
                 }
             }
         }
+        report.defects.extend(reader.tier_defects());
         Ok(reader.into_damaged_volumes())
     }
 }

@@ -58,7 +58,7 @@ pub struct DrillReport {
     pub master_keys: Vec<String>,
     /// Whether the metadata could be restored. If not, no version was counted.
     pub has_metadata: bool,
-    /// Descriptions of damage to the metadata, and of objects that the point lacks altogether.
+    /// Descriptions of damage to the metadata, of objects that the point lacks altogether, and of failing cold tiers.
     pub defects: Vec<String>,
     /// Number of buckets.
     pub buckets: u64,

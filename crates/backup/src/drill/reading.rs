@@ -1,6 +1,7 @@
 //! Reads the bytes of a version from the backup, and proves them against the restored metadata.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
@@ -10,6 +11,8 @@ use cairn_crypto::body::{BodyKey, Decryptor, PackageId, PackageRun};
 use cairn_engine::Source;
 use cairn_keys::KeyError;
 use cairn_runtime::{Mutex, process, threads};
+use cairn_s3_client::ObjectSeries;
+use cairn_types::archive::RemoteCopy;
 use cairn_types::encryption::{ClusterKey, encrypted_len};
 use cairn_types::namespace::data::{ListedVersion, PartContent, extents};
 use cairn_types::namespace::root::BucketEntry;
@@ -31,7 +34,7 @@ pub(super) enum Outcome {
     Read,
     /// All bytes were read, but only a client or an unreachable provider has their key.
     Undecrypted,
-    /// The bytes are in a cold tier.
+    /// The bytes are in a cold tier, which has not reported them as lost.
     Archived,
     /// The version cannot be restored. The text is the reason.
     Unreadable(String),
@@ -47,6 +50,8 @@ pub(super) struct VersionReader<'a> {
     cluster_keys: Vec<ClusterKey>,
     long_blobs: Semaphore,
     damaged_volumes: Mutex<BTreeSet<String>>,
+    /// Reason why each cold tier has failed. Such a tier gets no further requests, because each may have to time out.
+    failed_tiers: Mutex<BTreeMap<String, String>>,
 }
 
 /// Reason why a body was not read to its end.
@@ -81,7 +86,17 @@ impl<'a> VersionReader<'a> {
             cluster_keys: catalog.cluster_keys().await?,
             long_blobs: Semaphore::new(process::scaled(LONG_BLOBS)),
             damaged_volumes: Mutex::new(unlisted),
+            failed_tiers: Mutex::default(),
         })
+    }
+
+    /// Describes the cold tiers that have failed.
+    pub(super) fn tier_defects(&self) -> Vec<String> {
+        let failed = self.failed_tiers.lock();
+        failed
+            .iter()
+            .map(|(tier, reason)| format!("the cold tier {tier} could not be checked: {reason}"))
+            .collect()
     }
 
     /// Returns the volumes in which damage was met.
@@ -100,9 +115,10 @@ impl<'a> VersionReader<'a> {
     ) -> BoxFuture<'b, Result<Outcome>> {
         Box::pin(async move {
             let version = self.catalog.version(bucket, listed).await?;
-            let archive = version.archive.as_ref();
-            if archive.is_some_and(|archive| !archive.is_restored()) {
-                return Ok(Outcome::Archived);
+            let archive = version.archive.as_deref();
+            if let Some(archive) = archive.filter(|archive| !archive.is_restored()) {
+                let len = RemoteCopy::len_for(&version);
+                return Ok(Box::pin(self.look_in_tier(&archive.copy, len)).await);
             }
             let encryption = version.headers.encryption.as_deref();
             let mut key = None;
@@ -135,6 +151,27 @@ impl<'a> VersionReader<'a> {
                 Outcome::Read
             })
         })
+    }
+
+    /// Compares the length of an archived copy, and does not download it.
+    async fn look_in_tier(&self, copy: &RemoteCopy, len: u64) -> Outcome {
+        let tier = &copy.tier;
+        if self.failed_tiers.lock().contains_key(tier) {
+            return Outcome::Archived;
+        }
+        let has_len = match self.drill.tiers.get(tier) {
+            Some(bucket) => ObjectSeries::new(bucket, copy.name()).has_len(len).await,
+            None => Err(io::Error::other("it is not configured")),
+        };
+        match has_len {
+            Ok(true) => Outcome::Archived,
+            Ok(false) => Outcome::Unreadable(format!("the cold tier {tier} has lost it")),
+            Err(error) => {
+                let reason = error.to_string();
+                self.failed_tiers.lock().insert(tier.clone(), reason);
+                Outcome::Archived
+            }
+        }
     }
 
     async fn read_body(&self, body: &PartContent, mut check: BodyCheck) -> Result<(), BodyFailure> {

@@ -447,6 +447,7 @@ fn archived_object_is_unchanged_only_while_its_tier_has_it() {
     tier.root()
         .send(Request::key("DELETE", "archive", copy))
         .ok();
+    assert_eq!(run(&server, "backup drill", 2)["unreadable"], 1);
     let report = run(&server, "backup restore files --overwrite", 2).to_string();
     assert!(report.contains("its cold tier has lost it"), "{report}");
 
