@@ -253,6 +253,7 @@ fn record(
             report.undecrypted += 1;
         }
         Outcome::Archived => report.archived += 1,
+        Outcome::GivenUp => report.given_up += 1,
         Outcome::Unreadable(reason) => {
             report.unreadable += 1;
             if report.failures.len() < FAILURES_MAX {

@@ -72,7 +72,9 @@ pub struct DrillReport {
     pub undecrypted: u64,
     /// Number of versions in the share whose bytes are in a cold tier, and not in the backup.
     pub archived: u64,
-    /// Number of versions in the share that cannot be restored.
+    /// Number of versions in the share that are lost, and that an operator has given up.
+    pub given_up: u64,
+    /// Number of further versions in the share that cannot be restored.
     pub unreadable: u64,
     /// The first few of `unreadable`.
     pub failures: Vec<DrillFailure>,
@@ -92,7 +94,7 @@ pub struct DrillFailure {
 }
 
 impl DrillReport {
-    /// Whether all that the drill has tried can be restored.
+    /// Whether all that the drill has tried can be restored, or was given up.
     pub const fn has_passed(&self) -> bool {
         self.defects.is_empty() && self.unreadable == 0
     }

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use anyhow::Result;
 use bytes::Bytes;
+use cairn_census::GivenUp;
 use cairn_crypto::body::{BodyKey, Decryptor, PackageId, PackageRun};
 use cairn_engine::Source;
 use cairn_keys::KeyError;
@@ -36,6 +37,8 @@ pub(super) enum Outcome {
     Undecrypted,
     /// The bytes are in a cold tier, which has not reported them as lost.
     Archived,
+    /// The bytes are lost, and an operator has accepted that.
+    GivenUp,
     /// The version cannot be restored. The text is the reason.
     Unreadable(String),
 }
@@ -48,6 +51,8 @@ pub(super) struct VersionReader<'a> {
     blobs: StoredItems,
     /// Cluster keys in the point.
     cluster_keys: Vec<ClusterKey>,
+    /// Losses that the running store has on record.
+    given_up: GivenUp,
     long_blobs: Semaphore,
     damaged_volumes: Mutex<BTreeSet<String>>,
     /// Reason why each cold tier has failed. Such a tier gets no further requests, because each may have to time out.
@@ -57,6 +62,7 @@ pub(super) struct VersionReader<'a> {
 /// Reason why a body was not read to its end.
 enum BodyFailure {
     Unreadable(String),
+    GivenUp,
     /// The drill cannot go on.
     Stop(Error),
 }
@@ -84,6 +90,7 @@ impl<'a> VersionReader<'a> {
             catalog,
             blobs,
             cluster_keys: catalog.cluster_keys().await?,
+            given_up: GivenUp::load(&drill.site.meta).await?,
             long_blobs: Semaphore::new(process::scaled(LONG_BLOBS)),
             damaged_volumes: Mutex::new(unlisted),
             failed_tiers: Mutex::default(),
@@ -142,6 +149,7 @@ impl<'a> VersionReader<'a> {
                 match Box::pin(self.read_body(&body, check)).await {
                     Ok(()) => {}
                     Err(BodyFailure::Unreadable(reason)) => return Ok(Outcome::Unreadable(reason)),
+                    Err(BodyFailure::GivenUp) => return Ok(Outcome::GivenUp),
                     Err(BodyFailure::Stop(error)) => return Err(error.into()),
                 }
             }
@@ -165,6 +173,9 @@ impl<'a> VersionReader<'a> {
         };
         match has_len {
             Ok(true) => Outcome::Archived,
+            Ok(false) if self.given_up.contains(&format!("{tier}/{}", copy.name())) => {
+                Outcome::GivenUp
+            }
             Ok(false) => Outcome::Unreadable(format!("the cold tier {tier} has lost it")),
             Err(error) => {
                 let reason = error.to_string();
@@ -193,6 +204,12 @@ impl<'a> VersionReader<'a> {
     async fn read_blob(&self, extent: &Extent, check: &mut BodyCheck) -> Result<(), BodyFailure> {
         let names = vec![extent.blob.to_string()];
         let Some(position) = self.blobs.positions(names).await?.pop().flatten() else {
+            // A point from before the loss should have the blob.
+            if self.drill.point.given_up_blobs > 0
+                && self.given_up.contains(&extent.blob.to_string())
+            {
+                return Err(BodyFailure::GivenUp);
+            }
             let reason = "the backup lacks its data";
             return Err(BodyFailure::Unreadable(reason.to_owned()));
         };

@@ -97,6 +97,10 @@ fn text(report: &DrillReport) -> String {
             "not read    {versions} in cold tiers, which the backup does not copy"
         ));
     }
+    if report.given_up > 0 {
+        let versions = counted(report.given_up, "lost version");
+        lines.push(format!("given up    {versions}"));
+    }
     for defect in &report.defects {
         lines.push(format!("defect      {defect}"));
     }

@@ -180,6 +180,7 @@ fn lost_object_under_a_lock_stops_no_expiry_and_can_be_given_up() {
         "{report}"
     );
     assert_eq!(run(&server, "fsck", 0)["affected"][0]["is_given_up"], true);
+    assert_eq!(run(&server, "backup drill", 0)["given_up"], 1);
     let others = ["damaged-cells", "unreadable-versions", "backup-stale"];
     wait_for_status(&server, |status| {
         let findings = status["findings"].to_string();
