@@ -4,7 +4,6 @@
 
 use cairn_cluster_client::{MutateError, QueryError};
 use cairn_engine::RestoreError;
-use cairn_types::archive::Archive;
 use cairn_types::id::VersionId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;
@@ -49,7 +48,9 @@ impl Copier<'_> {
         };
         if let Some(archive) = &present.archive {
             // Downloads from a tier cost money, and are of use only if the point could replace the copy.
-            let has_bytes = saved.archive.as_deref().is_none_or(Archive::is_restored);
+            let former = saved.archive.as_deref();
+            let has_bytes =
+                former.is_none_or(|former| former.is_restored() || former.copy != archive.copy);
             if !Box::pin(self.is_in_tier(&present, archive, has_bytes)).await? {
                 return has_bytes
                     .then_some(Condition::Lost)
