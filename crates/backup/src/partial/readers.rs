@@ -1,5 +1,6 @@
 //! Keeps a restore from giving files to somebody who could not read them at the time of the point.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cairn_access_admin::grants::{FileLocation, NewReaders};
@@ -7,6 +8,9 @@ use cairn_admin_api::ChangeError;
 use cairn_admin_api::partial_restore::{Plan, Restore};
 use cairn_admin_api::units::listed;
 use cairn_cluster_client::settings::BucketWithSettings;
+use cairn_s3::replication::Configuration;
+use cairn_s3::xml::replication::parse_replication;
+use cairn_types::settings::{BucketSettings, DocumentKind};
 
 use super::saved::SavedBucket;
 use super::store::RunningStore;
@@ -50,16 +54,22 @@ pub(super) async fn check(
         path: &plan.to_path,
         directory: &directory,
     };
-    let concern = match Box::pin(compare(store, saved, plan, after, trusted_owner)).await {
-        Ok(None) => return Ok(notes),
-        Ok(Some(readers)) => format!(
+    let mut concerns = Vec::new();
+    match Box::pin(compare(store, saved, plan, after, trusted_owner)).await {
+        Ok(None) => {}
+        Ok(Some(readers)) => concerns.push(format!(
             "in {name}, these files become readable for {readers}, who could not read them at the time of the backup"
-        ),
-        Err(ChangeError::Refused(reason)) => {
-            format!("it is not known who gains access to these files in {name}, because {reason}")
-        }
+        )),
+        Err(ChangeError::Refused(reason)) => concerns.push(format!(
+            "it is not known who gains access to these files in {name}, because {reason}"
+        )),
         Err(error) => return Err(error),
-    };
+    }
+    concerns.extend(replication_concern(saved, destination, plan).await?);
+    if concerns.is_empty() {
+        return Ok(notes);
+    }
+    let concern = concerns.join("; ");
     if !restore.allows_new_readers {
         return Err(ChangeError::Refused(format!(
             "{concern}: restore to another bucket with --to, or pass --allow-new-readers"
@@ -82,6 +92,52 @@ fn other_owner_note(restore: &Restore, owner: &str) -> Result<String, ChangeErro
     Ok(format!(
         "The objects go to {owner}, who did not own them in the backup."
     ))
+}
+
+/// Describes the buckets that replication would newly send the files to; `None` if there are none.
+async fn replication_concern(
+    saved: &SavedBucket<'_>,
+    destination: &BucketWithSettings,
+    plan: &Plan,
+) -> Result<Option<String>, ChangeError> {
+    let former = replication_of(&saved.settings().await?);
+    let present = replication_of(&destination.settings);
+    let receivers = Vec::from_iter(new_receivers(&former, &present, plan));
+    Ok((!receivers.is_empty()).then(|| {
+        format!(
+            "{} replicates these files to {}, which did not get them at the time of the backup",
+            plan.to_bucket,
+            listed(&receivers)
+        )
+    }))
+}
+
+fn replication_of(settings: &BucketSettings) -> Configuration {
+    let document = settings.documents.get(&DocumentKind::Replication);
+    let parsed = document.and_then(|document| parse_replication(document.text()).ok());
+    parsed.unwrap_or_default()
+}
+
+/// Returns the ARNs of the buckets to which `present` sends restored keys whose originals `former` did not send there.
+/// Conditions on tags do not count.
+fn new_receivers(former: &Configuration, present: &Configuration, plan: &Plan) -> BTreeSet<String> {
+    let mut receivers = BTreeSet::new();
+    for rule in present.enabled_rules() {
+        let prefix = rule.filter.prefix();
+        let original = match prefix.strip_prefix(plan.to_path.as_str()) {
+            Some(rest) if !plan.is_file => format!("{}{rest}", plan.from_path),
+            _ if plan.to_path.starts_with(prefix) => plan.from_path.clone(),
+            _ => continue,
+        };
+        let was_sent = former.enabled_rules().any(|earlier| {
+            earlier.destination.bucket == rule.destination.bucket
+                && original.starts_with(earlier.filter.prefix())
+        });
+        if !was_sent {
+            receivers.insert(rule.destination.bucket.clone());
+        }
+    }
+    receivers
 }
 
 /// Names those who may read the files at `after`, and could not in the point; `None` if there is nobody.
@@ -119,4 +175,38 @@ async fn compare(
             }
         },
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rule(prefix: &str) -> Configuration {
+        let text = format!(
+            "<ReplicationConfiguration><Rule><Prefix>{prefix}</Prefix><Status>Enabled</Status><Destination>\
+             <Bucket>arn:aws:s3:::partner</Bucket></Destination></Rule></ReplicationConfiguration>"
+        );
+        parse_replication(text.as_bytes()).unwrap()
+    }
+
+    #[test]
+    fn replication_counts_only_for_files_that_it_did_not_send_before() {
+        for (former, present, from, to, is_new) in [
+            (None, "shared/", "", "", true),
+            (None, "shared/", "private/", "private/", false),
+            (Some("shared/"), "shared/", "", "", false),
+            (Some("shared/"), "shared/", "shared/a/", "shared/b/", false),
+            (Some("shared/"), "shared/", "private/", "shared/old/", true),
+            (Some("shared/a/"), "shared/", "", "", true),
+        ] {
+            let plan = Plan {
+                from_path: from.to_owned(),
+                to_path: to.to_owned(),
+                ..Plan::default()
+            };
+            let former = former.map(rule).unwrap_or_default();
+            let receivers = new_receivers(&former, &rule(present), &plan);
+            assert_eq!(receivers.len(), usize::from(is_new), "{from} to {to}");
+        }
+    }
 }
