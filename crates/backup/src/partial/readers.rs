@@ -15,9 +15,6 @@ use cairn_types::settings::{BucketSettings, DocumentKind};
 use super::saved::SavedBucket;
 use super::store::RunningStore;
 
-/// Number of new readers that a message names.
-const NAMED_MAX: usize = 5;
-
 /// Returns the notes on who gets the files in `destination`, which exists unless the plan creates it. Refuses a restore
 /// that gives them to others than before, unless the operator has allowed that.
 pub(super) async fn check(
@@ -166,11 +163,7 @@ async fn compare(
         {
             NewReaders::Everybody => Some("everybody".to_owned()),
             NewReaders::People(people) => {
-                let first = people.iter().take(NAMED_MAX);
-                let mut names: Vec<_> = first.map(ToString::to_string).collect();
-                if people.len() > NAMED_MAX {
-                    names.push(format!("{} more", people.len() - NAMED_MAX));
-                }
+                let names: Vec<_> = people.iter().map(ToString::to_string).collect();
                 (!names.is_empty()).then(|| listed(&names))
             }
         },
