@@ -1,15 +1,19 @@
 //! Reads the bytes of a version from the backup, and proves them against the restored metadata.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use anyhow::Result;
 use bytes::Bytes;
+use cairn_census::GivenUp;
 use cairn_crypto::body::{BodyKey, Decryptor, PackageId, PackageRun};
 use cairn_engine::Source;
 use cairn_keys::KeyError;
 use cairn_runtime::{Mutex, process, threads};
+use cairn_s3_client::ObjectSeries;
+use cairn_types::archive::RemoteCopy;
 use cairn_types::encryption::{ClusterKey, encrypted_len};
 use cairn_types::namespace::data::{ListedVersion, PartContent, extents};
 use cairn_types::namespace::root::BucketEntry;
@@ -31,8 +35,10 @@ pub(super) enum Outcome {
     Read,
     /// All bytes were read, but only a client or an unreachable provider has their key.
     Undecrypted,
-    /// The bytes are in a cold tier.
+    /// The bytes are in a cold tier, which has not reported them as lost.
     Archived,
+    /// The bytes are lost, and an operator has accepted that.
+    GivenUp,
     /// The version cannot be restored. The text is the reason.
     Unreadable(String),
 }
@@ -45,13 +51,18 @@ pub(super) struct VersionReader<'a> {
     blobs: StoredItems,
     /// Cluster keys in the point.
     cluster_keys: Vec<ClusterKey>,
+    /// Losses that the running store has on record.
+    given_up: GivenUp,
     long_blobs: Semaphore,
     damaged_volumes: Mutex<BTreeSet<String>>,
+    /// Reason why each cold tier has failed. Such a tier gets no further requests, because each may have to time out.
+    failed_tiers: Mutex<BTreeMap<String, String>>,
 }
 
 /// Reason why a body was not read to its end.
 enum BodyFailure {
     Unreadable(String),
+    GivenUp,
     /// The drill cannot go on.
     Stop(Error),
 }
@@ -79,9 +90,20 @@ impl<'a> VersionReader<'a> {
             catalog,
             blobs,
             cluster_keys: catalog.cluster_keys().await?,
+            given_up: GivenUp::load(&drill.site.meta).await?,
             long_blobs: Semaphore::new(process::scaled(LONG_BLOBS)),
             damaged_volumes: Mutex::new(unlisted),
+            failed_tiers: Mutex::default(),
         })
+    }
+
+    /// Describes the cold tiers that have failed.
+    pub(super) fn tier_defects(&self) -> Vec<String> {
+        let failed = self.failed_tiers.lock();
+        failed
+            .iter()
+            .map(|(tier, reason)| format!("the cold tier {tier} could not be checked: {reason}"))
+            .collect()
     }
 
     /// Returns the volumes in which damage was met.
@@ -100,9 +122,10 @@ impl<'a> VersionReader<'a> {
     ) -> BoxFuture<'b, Result<Outcome>> {
         Box::pin(async move {
             let version = self.catalog.version(bucket, listed).await?;
-            let archive = version.archive.as_ref();
-            if archive.is_some_and(|archive| !archive.is_restored()) {
-                return Ok(Outcome::Archived);
+            let archive = version.archive.as_deref();
+            if let Some(archive) = archive.filter(|archive| !archive.is_restored()) {
+                let len = RemoteCopy::len_for(&version);
+                return Ok(Box::pin(self.look_in_tier(&archive.copy, len)).await);
             }
             let encryption = version.headers.encryption.as_deref();
             let mut key = None;
@@ -126,6 +149,7 @@ impl<'a> VersionReader<'a> {
                 match Box::pin(self.read_body(&body, check)).await {
                     Ok(()) => {}
                     Err(BodyFailure::Unreadable(reason)) => return Ok(Outcome::Unreadable(reason)),
+                    Err(BodyFailure::GivenUp) => return Ok(Outcome::GivenUp),
                     Err(BodyFailure::Stop(error)) => return Err(error.into()),
                 }
             }
@@ -135,6 +159,30 @@ impl<'a> VersionReader<'a> {
                 Outcome::Read
             })
         })
+    }
+
+    /// Compares the length of an archived copy, and does not download it.
+    async fn look_in_tier(&self, copy: &RemoteCopy, len: u64) -> Outcome {
+        let tier = &copy.tier;
+        if self.failed_tiers.lock().contains_key(tier) {
+            return Outcome::Archived;
+        }
+        let has_len = match self.drill.tiers.get(tier) {
+            Some(bucket) => ObjectSeries::new(bucket, copy.name()).has_len(len).await,
+            None => Err(io::Error::other("it is not configured")),
+        };
+        match has_len {
+            Ok(true) => Outcome::Archived,
+            Ok(false) if self.given_up.contains(&format!("{tier}/{}", copy.name())) => {
+                Outcome::GivenUp
+            }
+            Ok(false) => Outcome::Unreadable(format!("the cold tier {tier} has lost it")),
+            Err(error) => {
+                let reason = error.to_string();
+                self.failed_tiers.lock().insert(tier.clone(), reason);
+                Outcome::Archived
+            }
+        }
     }
 
     async fn read_body(&self, body: &PartContent, mut check: BodyCheck) -> Result<(), BodyFailure> {
@@ -156,6 +204,12 @@ impl<'a> VersionReader<'a> {
     async fn read_blob(&self, extent: &Extent, check: &mut BodyCheck) -> Result<(), BodyFailure> {
         let names = vec![extent.blob.to_string()];
         let Some(position) = self.blobs.positions(names).await?.pop().flatten() else {
+            // A point from before the loss should have the blob.
+            if self.drill.point.given_up_blobs > 0
+                && self.given_up.contains(&extent.blob.to_string())
+            {
+                return Err(BodyFailure::GivenUp);
+            }
             let reason = "the backup lacks its data";
             return Err(BodyFailure::Unreadable(reason.to_owned()));
         };
