@@ -10,6 +10,7 @@ use cairn_admin::history::Promotion;
 use cairn_admin::restore::RestoreStatus;
 use cairn_admin_api::status::{ClusterStatus, ConsumerStatus, DiskStatus, FindingKind};
 use cairn_admin_api::units::{Time, counted};
+use cairn_census::tiers::TierCounts;
 use cairn_runtime::SystemClock;
 use cairn_types::namespace::feed::ConsumerKind;
 use serde::Deserialize;
@@ -41,6 +42,35 @@ const PREVIEW: [&str; 4] = ["admin", "promote", "--dry-run", "--json"];
 struct Counts {
     versions: u64,
     unreadable_versions: u64,
+    #[serde(default)]
+    given_up_blobs: u64,
+    #[serde(default)]
+    tiers: Vec<TierCounts>,
+    tiers_error: Option<String>,
+}
+
+impl Counts {
+    /// Returns the reasons why archived versions may be unreadable although they are not counted as such.
+    fn doubts(&self) -> Vec<String> {
+        let mut doubts = Vec::from_iter(self.tiers_error.clone());
+        for counts in &self.tiers {
+            let tier = &counts.tier;
+            if let Some(error) = &counts.error {
+                doubts.push(format!("tier {tier}: {error}"));
+            }
+            if counts.offline_versions > 0 {
+                let versions = counted(counts.offline_versions, "version");
+                doubts.push(format!(
+                    "tier {tier} has {versions} in its server's own archive"
+                ));
+            }
+        }
+        doubts
+    }
+
+    fn has_given_up(&self) -> bool {
+        self.given_up_blobs > 0 || self.tiers.iter().any(|tier| tier.given_up_versions > 0)
+    }
 }
 
 /// Ends the recovery of a server on this machine.
@@ -178,20 +208,29 @@ fn report_rest(status: &ClusterStatus, dialog: &mut Dialog<'_>) {
 }
 
 fn count_objects(admin: &LocalAdmin, dialog: &mut Dialog<'_>) {
-    dialog.show("Comparing the metadata with the disks.");
+    dialog.show("Comparing the metadata with the disks and any cold tiers.");
     match admin.query::<Counts>(&["admin", "fsck", "--limit=1", "--json"]) {
         Ok(counts) => {
             dialog.report.unreadable_versions = Some(counts.unreadable_versions);
             let versions = counted(counts.versions, "version");
-            if counts.unreadable_versions == 0 {
-                dialog.show(&format!(
-                    "The store has {versions} of objects, and none lacks its data."
-                ));
-            } else {
+            let doubts = counts.doubts();
+            if counts.unreadable_versions > 0 {
                 dialog.leave_open(&format!(
                     "The data of {} of {versions} is lost. `cairn admin fsck` names them.",
                     counts.unreadable_versions
                 ));
+            } else if doubts.is_empty() {
+                let exception = if counts.has_given_up() {
+                    ", except for those that were given up"
+                } else {
+                    ""
+                };
+                dialog.show(&format!(
+                    "The store has {versions} of objects, and none lacks its data{exception}."
+                ));
+            }
+            for doubt in doubts {
+                dialog.leave_open(&format!("Archived objects may be unreadable: {doubt}"));
             }
         }
         Err(error) => dialog.leave_open(&format!("The objects could not be checked: {error:#}")),
@@ -294,4 +333,24 @@ fn has(status: &ClusterStatus, kinds: &[FindingKind]) -> bool {
         .findings
         .iter()
         .any(|finding| finding.is_among(kinds))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tier_that_was_not_compared_is_a_doubt() {
+        for (rest, count) in [
+            ("", 0),
+            (r#", "tiers": [{"tier": "cold"}]"#, 0),
+            (r#", "tiers": [{"tier": "cold", "error": "timeout"}]"#, 1),
+            (r#", "tiers": [{"tier": "cold", "offline_versions": 1}]"#, 1),
+            (r#", "tiers_error": "no leader""#, 1),
+        ] {
+            let json = format!(r#"{{"versions": 3, "unreadable_versions": 0{rest}}}"#);
+            let counts: Counts = serde_json::from_str(&json).unwrap();
+            assert_eq!(counts.doubts().len(), count, "{rest}");
+        }
+    }
 }
