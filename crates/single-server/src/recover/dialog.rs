@@ -173,15 +173,16 @@ impl<'a> Dialog<'a> {
         self.report.proposals.is_empty() && self.report.open.is_empty()
     }
 
+    /// Whether no work is left for the operator.
+    pub(super) fn is_complete(&self) -> bool {
+        self.report.open.is_empty()
+    }
+
     /// Prints the JSON if it was requested, and returns the exit code.
     pub(super) fn finish(self) -> Result<u8> {
         if self.arguments.json {
             print(true, &self.report, String::new)?;
         }
-        Ok(if self.report.open.is_empty() {
-            0
-        } else {
-            EXIT_OPEN
-        })
+        Ok(if self.is_complete() { 0 } else { EXIT_OPEN })
     }
 }

@@ -157,7 +157,7 @@ fn replace_disks(
     Ok(())
 }
 
-/// Checks the objects of a store that has gone back in time, and lets the operator decide whether it is the real one.
+/// Checks the objects of a store that was changed or is quiet, and lets the operator decide whether it is the real one.
 fn settle(admin: &LocalAdmin, status: &ClusterStatus, dialog: &mut Dialog<'_>) -> Result<()> {
     let arguments = dialog.arguments;
     let has_changed = dialog.agreed_count() > 0;
@@ -170,12 +170,14 @@ fn settle(admin: &LocalAdmin, status: &ClusterStatus, dialog: &mut Dialog<'_>) -
     let promotion: Promotion = admin.query(&PREVIEW)?;
     let is_open = is_open || promotion.was_quiet || promotion.is_collector_off;
     dialog.report.is_real = Some(!is_open);
-    if !is_open && has_changed {
-        dialog.show("Recovered.");
-        return Ok(());
-    }
     if has_changed || !arguments.real {
         count_objects(admin, dialog);
+    }
+    if !is_open && has_changed {
+        if dialog.is_complete() {
+            dialog.show("Recovered.");
+        }
+        return Ok(());
     }
     let restore: Option<RestoreStatus> = admin.query(&["admin", "restore", "--json"]).ok();
     dialog.show(&effects(
