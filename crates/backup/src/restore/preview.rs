@@ -11,7 +11,7 @@ use futures::future::LocalBoxFuture;
 
 use super::{MetadataDraft, RestoreSource};
 use crate::places::disks::Placement;
-use crate::points::lacking_imports;
+use crate::points::{lacking_given_up, lacking_imports};
 
 /// Point that a restore of everything would use.
 #[derive(Debug, Clone)]
@@ -26,8 +26,8 @@ pub struct PointPreview {
     pub len_bytes: u64,
     /// Number of blobs that the store could not read for the point.
     pub unreadable_blobs: u64,
-    /// Predicate of a sentence about the objects that were still at the source of an import.
-    pub lacking_imports: Option<String>,
+    /// Predicates of sentences about the objects that were given up, or still at the source of an import.
+    pub lacks: Vec<String>,
 }
 
 /// Contents of a draft of the metadata.
@@ -59,7 +59,10 @@ impl RestoreSource {
                 time_ms: point.time_ms,
                 len_bytes: point.len_bytes,
                 unreadable_blobs: point.unreadable_blobs,
-                lacking_imports: lacking_imports(&point),
+                lacks: lacking_given_up(&point)
+                    .into_iter()
+                    .chain(lacking_imports(&point))
+                    .collect(),
             })
         })
     }

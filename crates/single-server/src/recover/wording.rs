@@ -329,11 +329,8 @@ fn restore_backup(facts: &Facts) -> Proposal {
             "The backup lacks {lacking}. An earlier one from --list may be complete."
         ));
     }
-    proposal.losses.extend(
-        point
-            .lacking_imports
-            .iter()
-            .map(|lack| format!("The backup {lack}.")),
-    );
+    proposal
+        .losses
+        .extend(point.lacks.iter().map(|lack| format!("The backup {lack}.")));
     proposal
 }

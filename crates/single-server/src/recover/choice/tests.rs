@@ -62,7 +62,7 @@ fn backup(hours: u64) -> Backup {
             time_ms: hours * HOUR_MS,
             len_bytes: 0,
             unreadable_blobs: 0,
-            lacking_imports: None,
+            lacks: Vec::new(),
         },
         is_of_other_store: false,
     }
