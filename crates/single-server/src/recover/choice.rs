@@ -154,7 +154,7 @@ pub(super) fn start_flags(way: &Way, facts: &Facts, wishes: &Wishes) -> Vec<OsSt
         let mut flag = OsString::from("--accept-outdated=");
         flag.push(wishes.kept.as_deref().unwrap_or(&side.path));
         flags.push(flag);
-    } else if *way != Way::Start {
+    } else if !matches!(way, Way::Start | Way::Salvage(_)) {
         // The witness may show changes that the operator has just agreed to lose.
         flags.push("--accept-outdated".into());
     }

@@ -248,8 +248,9 @@ fn start_gives_up_only_what_was_proposed() {
     };
     let lacking_disk = || store("ii").with_last_directory(DirectoryState::Missing);
     #[rustfmt::skip]
-    let cases: [(_, _, &[&str]); 6] = [
+    let cases: [(_, _, &[&str]); 7] = [
         (Way::Start, lacking_disk(), &[]),
+        (Way::Salvage(path(1)), store("m"), &[]),
         (Way::AcceptOutdated(1), lacking_disk(), &["--accept-outdated"]),
         (Way::Start, store("ii").with(with_histories), &["--accept-outdated=/disk2"]),
         (Way::Start, store("ii").with(with_new_ssd), &["--replace-lost"]),
