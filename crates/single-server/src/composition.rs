@@ -32,6 +32,7 @@ use cairn_startup::workers::WorkerParts;
 use cairn_status::inspect::SelfChecks;
 use cairn_storage::{Compute, Repair};
 use cairn_types::id::{ClusterId, NodeId};
+use cairn_types::namespace::{Control, MaintenanceMutation};
 use tokio::sync::watch;
 
 use self::storage::{connect_storage, open_storage, register_disks, serve_storage};
@@ -191,6 +192,12 @@ impl Roles {
     ) -> Result<()> {
         let clients = &self.clients;
         let tasks = &self.client_tasks;
+        if self.supervisor.directories.recovery_gives_up_changes() {
+            // The data of the objects that were given up stays until the store is declared to be the real one.
+            let collector_off = MaintenanceMutation::SetControl(Control::CollectorOff(true));
+            clients.meta.maintain(collector_off).await?;
+            clients.topology.refresh().await?;
+        }
         if let Some(due) = self.supervisor.directories.roster.due_history {
             let cause = match due {
                 NewHistory::AcceptedOutdated => Cause::AcceptedOutdated,
@@ -219,7 +226,7 @@ impl Roles {
             .keep_backup(clients, secrets.ring(), tasks);
         let directories = &mut self.supervisor.directories;
         directories.roster.has_own_keys |=
-            !secrets.root.primary.is_well_known() && !directories.has_temporary_keys;
+            !secrets.root.primary.is_well_known() && !directories.is_for_recovery;
         Box::pin(self.supervisor.run_round(secrets)).await?;
         SINGLE_SERVER.start_monitor(admin.monitor.clone(), clients, secrets, tasks);
         Ok(())

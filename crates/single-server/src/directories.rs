@@ -66,8 +66,8 @@ pub(crate) struct Directories {
     pub(crate) memory: Option<Memory>,
     /// Whether the server runs with `--accept-outdated`.
     pub(crate) accepts_outdated: bool,
-    /// Whether the root keys are valid only for this start, as they are for that of `cairn recover`.
-    pub(crate) has_temporary_keys: bool,
+    /// Whether this is the start that `cairn recover` makes, whose root keys are valid only for that start.
+    pub(crate) is_for_recovery: bool,
     /// Directory that is to hold the only replica, if the server runs with `--hand-over`.
     pub(crate) hand_over: Option<PathBuf>,
     /// All directories, the configured ones first.
@@ -186,6 +186,12 @@ impl Directories {
     /// Whether the directories hold no store yet.
     pub(crate) fn are_new(&self) -> bool {
         self.cluster.is_none() && !self.has_disks
+    }
+
+    /// Whether this start is that of `cairn recover`, and gives up changes or goes on with an interrupted one that did.
+    pub(crate) fn recovery_gives_up_changes(&self) -> bool {
+        let is_due = self.roster.due_history == Some(NewHistory::AcceptedOutdated);
+        self.is_for_recovery && (self.accepts_outdated || is_due)
     }
 
     /// Returns the present directories, except for those whose history an operator has given up. Blocks.

@@ -175,17 +175,9 @@ fn bring_up(server: &Server<'_>, dialog: &mut Dialog<'_>) -> Result<Option<Priva
             return Ok(None);
         }
         let flags = choice::start_flags(&way, facts, &wishes);
-        let gives_up_changes = way.gives_up_changes(facts);
         take(&way, examination, server, dialog)?;
         match PrivateServer::start(server, &flags)? {
-            Ok(private) => {
-                if gives_up_changes {
-                    // The data of the objects that were given up stays until the store is declared to be the real one.
-                    let arguments = ["admin", "collector", "off", "--json"];
-                    private.admin.query::<IgnoredAny>(&arguments)?;
-                }
-                return Ok(Some(private));
-            }
+            Ok(private) => return Ok(Some(private)),
             // The start has found damage that the examination has not.
             Err(message) if way == Way::Start && choice::blames_metadata(&message) => {
                 refusal = Some(message);

@@ -231,7 +231,7 @@ fn planned_directories(plan: &Plan) -> Result<Directories> {
     let mut directories = prepare_directories(&plan.config, plan.kept_history.as_deref())?;
     directories.memory = plan.memory.clone();
     directories.accepts_outdated = plan.accepts_outdated;
-    directories.has_temporary_keys = plan.is_for_recovery;
+    directories.is_for_recovery = plan.is_for_recovery;
     Ok(directories)
 }
 

@@ -82,18 +82,6 @@ impl Wishes {
     }
 }
 
-impl Way {
-    /// Whether the disks may afterwards have data of objects that the metadata lacks, although no restore has switched
-    /// the collector off.
-    pub(super) fn gives_up_changes(&self, facts: &Facts) -> bool {
-        match self {
-            Self::AcceptOutdated(_) => true,
-            Self::Start | Self::Salvage(_) => !facts.histories.is_empty(),
-            _ => false,
-        }
-    }
-}
-
 /// Returns the way that loses least.
 pub(super) fn choose(facts: &Facts, wishes: &Wishes) -> Result<Way, Obstacle> {
     if facts.contents == StoreContents::UnfinishedRestore {
