@@ -1,7 +1,6 @@
 //! Collects the facts about a stopped server. Leaves no change behind. All functions block.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
@@ -29,10 +28,11 @@ use crate::directories::{
 use crate::service::checks::shared_disk;
 
 /// Parts of the errors that show a fault of the machine, and nothing about the copy that was being read.
-const MACHINE_FAULTS: [&str; 5] = [
+const MACHINE_FAULTS: [&str; 6] = [
     "No space left",
     "Disk quota exceeded",
     "Permission denied",
+    "Read-only file system",
     "Too many open files",
     "in use by another process",
 ];
@@ -175,7 +175,7 @@ impl Examination {
                     self.facts.copies.push(copy);
                 }
                 Err(error) => {
-                    check_machine(&error, &meta)?;
+                    check_machine(&error_chain(&error), &meta.to_string_lossy())?;
                     self.facts.unreadable.push(directory.clone());
                 }
             }
@@ -209,7 +209,11 @@ impl Examination {
                     newer_blobs: preview.newer_blobs,
                 })
             }
-            Err(error) => Lookup::Failed(format!("{error:#}")),
+            Err(error) => {
+                let reason = format!("{error:#}");
+                check_machine(&reason, "the backup of the metadata on the disks")?;
+                Lookup::Failed(reason)
+            }
         };
         Ok(())
     }
@@ -303,12 +307,10 @@ fn record<'a>(survey: &'a ReplicaSurvey, name: &str) -> Option<&'a [u8]> {
 }
 
 /// Fails if a copy could not be read for a reason other than its damage, so that no intact copy is given up.
-fn check_machine(error: &io::Error, meta: &Path) -> Result<()> {
-    let reason = error_chain(error);
+fn check_machine(reason: &str, copy: &str) -> Result<()> {
     ensure!(
         !MACHINE_FAULTS.iter().any(|fault| reason.contains(fault)),
-        "cannot examine {}, and nothing was changed: {reason}",
-        meta.display()
+        "cannot examine {copy}, and nothing was changed: {reason}"
     );
     Ok(())
 }
