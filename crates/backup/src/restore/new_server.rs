@@ -113,7 +113,8 @@ async fn check_same_point(source: &RestoreSource, begun: u64) -> Result<()> {
         let (_, wanted) = source.select().await?;
         ensure!(
             wanted.number == begun,
-            "the directories have an unfinished restore of point {begun}: continue with that point, or empty them"
+            "the directories have an unfinished restore of point {begun}: continue with that point, or empty them, \
+             but keep any file `master.key` and folder `replaced`"
         );
     }
     Ok(())

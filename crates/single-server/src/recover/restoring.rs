@@ -114,11 +114,12 @@ impl RestoreOrder {
     /// Returns the number of blobs that the backup lacks.
     fn carry_out(&self, server: &Server<'_>, keys: &MasterKeys) -> Result<u64> {
         let point = self.point.map(|number| number.to_string());
-        let source = self.place.source(
-            server,
-            keys,
-            point.as_deref().or(server.arguments.point.as_deref()),
-        )?;
+        // The operator may have changed the point since. Only `latest` must keep the meaning that it had at first.
+        let typed = server.arguments.point.as_deref();
+        let named = typed.filter(|name| *name != "latest");
+        let source = self
+            .place
+            .source(server, keys, named.or(point.as_deref()))?;
         let mut config = self.place.config(server);
         config.set_data_directories([config.data_directories(), &self.added].concat());
         config.cluster.master_key_file.clear();
