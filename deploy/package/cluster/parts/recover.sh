@@ -28,6 +28,7 @@ recover() {
     fi
     read_plan
     way=$(choose_way "$(cluster_state)" "$stage" "$(backup_wish)" "$(roles_state)" "$(metadata_state)" "$(data_state)")
+    if [ "$way" = ending ]; then check_plan_is_done; fi
     if [ "$way" = start ]; then start_stopped_roles; fi
     if [ "$way" = compare ]; then compare_sources; fi
     case $way in
@@ -107,6 +108,16 @@ read_plan() {
     read -r stage source target until number typed <"$directory/recovery"
     if [[ -n $point && $point != "$typed" ]]; then stage=none; fi
     [[ $stage == begun || $stage == restored ]] || until=''
+}
+
+# Ends the script if a cluster runs although files were moved for a plan that has not reached its start. After a reboot,
+# emptied machines create a new cluster, which is healthy.
+check_plan_is_done() {
+    [[ $stage == restored || $stage,$source == begun,everything ]] || return 0
+    echo "The recovery to the state of $until was interrupted. The cluster that runs now may be empty or outdated."
+    echo "To go on, run 'systemctl stop cairn-cluster.target' on all machines, and repeat the command."
+    echo "If the cluster is right as it is, delete $directory/recovery."
+    finish 2
 }
 
 record_stage() {
@@ -310,10 +321,9 @@ restore_everything() {
     local machine
     echo "Stopping the cluster."
     on_all stop_enabled_roles
-    if [ "$stage" = begun ]; then
-        on_all set_aside metadata data
-        record_stage restored
-    fi
+    # This is repeated after an interruption, because emptied machines may have created a new cluster since.
+    on_all set_aside metadata data
+    record_stage restored
     for machine in "${metas[@]}"; do
         [ -z "$secret_file" ] || on "$machine" name_bucket "destination=$from" "${bucket[@]}" <"$secret_file"
     done
