@@ -66,6 +66,7 @@ class Ways(unittest.TestCase):
             (plain, "3000", ""),
             (forked, "", ""),
             (forked, "latest", f"{SECOND}  [history 2]"),
+            (forked.replace("7d", "8e", 1), "latest", ""),
             (damaged, "", ""),
         ):
             self.assertEqual(call("select_point", name, text=backups), line, (backups, name))

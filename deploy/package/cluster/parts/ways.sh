@@ -46,10 +46,15 @@ lacks_disks() {
 }
 
 # Reads the list of backups, and prints the line of the point that the argument names. Without an argument, that is the
-# newest, unless the list has several histories. Prints nothing if there is no such point, or it cannot be read.
+# newest, unless the list has several histories. `latest` is the newest, unless the list has several stores. Prints
+# nothing if there is no such point, or it cannot be read.
 select_point() {
     awk -v name="$1" '
         /\[history [0-9]+\]$/ { has_histories = 1 }
+        !($4 in stores) { stores[$4] = 1; store_count++ }
         name == "" || name == "latest" || $1 == name || $2 == name { line = $0; size = $5 }
-        END { if (size ~ /^[0-9]/ && (name != "" || !has_histories)) print line }'
+        END {
+            is_unclear = (name == "" && has_histories) || (name == "latest" && store_count > 1)
+            if (size ~ /^[0-9]/ && !is_unclear) print line
+        }'
 }
