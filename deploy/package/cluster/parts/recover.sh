@@ -250,6 +250,9 @@ propose_metadata() {
 
 propose_backup() {
     local machine backups contents
+    [ "$(backup_wish)" != none ] ||
+        fail "mount any disks that are missing. If they are lost, only a backup helps: name it with --from, or" \
+            "add --point latest for that in the settings"
     for machine in "${metas[@]}"; do
         [[ $from != /* ]] || on "$machine" has_directory "$from" </dev/null ||
             problem "$machine: the user cairn cannot read $from. Mount the backup on all metadata nodes"
