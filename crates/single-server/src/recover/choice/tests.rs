@@ -62,7 +62,7 @@ fn backup(hours: u64) -> Backup {
             time_ms: hours * HOUR_MS,
             len_bytes: 0,
             unreadable_blobs: 0,
-            lacking_imports: None,
+            lacks: Vec::new(),
         },
         is_of_other_store: false,
     }
@@ -248,8 +248,9 @@ fn start_gives_up_only_what_was_proposed() {
     };
     let lacking_disk = || store("ii").with_last_directory(DirectoryState::Missing);
     #[rustfmt::skip]
-    let cases: [(_, _, &[&str]); 6] = [
+    let cases: [(_, _, &[&str]); 7] = [
         (Way::Start, lacking_disk(), &[]),
+        (Way::Salvage(path(1)), store("m"), &[]),
         (Way::AcceptOutdated(1), lacking_disk(), &["--accept-outdated"]),
         (Way::Start, store("ii").with(with_histories), &["--accept-outdated=/disk2"]),
         (Way::Start, store("ii").with(with_new_ssd), &["--replace-lost"]),
