@@ -2,10 +2,11 @@
 
 import json
 import re
+import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
-from client import Browser
+from client import Browser, Keys
 from store import Outside, Store, allow, unique
 from waiting import wait_until
 
@@ -25,6 +26,7 @@ def check_names(home: Path, outside: Outside) -> Iterator[str]:
     with Store(home, outside, CAIRN_AUDIT_FILE=home / "audit") as store:
         yield from check_audit_log(store)
         yield from check_options(store)
+        yield from check_proposed_commands(store)
         yield from check_namesake_of_root(store)
 
 
@@ -39,7 +41,7 @@ def check_audit_log(store: Store) -> Iterator[str]:
 
 
 def check_options(store: Store) -> Iterator[str]:
-    """No user can choose a name with which a command of the operator would only print its help."""
+    """A new name may look like an option, as on AWS and MinIO. The operator can still name it, after `--`."""
     name = unique("administrator")
     client = store.client(store.add_minio_user(name))
     store.put_policy(name, "rights", allow("*"), allow("admin:*"))
@@ -54,10 +56,25 @@ def check_options(store: Store) -> Iterator[str]:
         "the console": lambda new: browser.post("add-person", {}, name=new),
     }
     for door, request in doors.items():
-        if request(unique("--help")).reply().status < 400:
-            yield f"{door} accepts a name that looks like an option"
-        else:
-            request(unique("plain")).send()
+        if request(unique("--help")).reply().status >= 400:
+            yield f"{door} refuses a name that begins with a hyphen"
+    keys = Keys("--help", secret["secretKey"])
+    doors["MinIO's key"](keys.access).send()
+    store.client(keys).call("sts:GetCallerIdentity")
+    store.admin("access-key", "delete", "--", keys.access)
+    if store.client(keys).action("sts:GetCallerIdentity").reply().status < 400:
+        yield "a key that looks like an option outlasts its deletion"
+
+
+def check_proposed_commands(store: Store) -> Iterator[str]:
+    """A pasted command acts on a user whose name looks like an option, and does not only print its help."""
+    bucket = unique("proposed")
+    store.root.request("PUT", bucket).send()
+    created = store.admin("user", "create", "--", "-h")
+    (grant,) = re.findall("cairn admin (grant .*) BUCKET", created)
+    store.admin(*shlex.split(grant), bucket)
+    if bucket not in store.admin("access", "--user=-h"):
+        yield f"the proposed command `{grant}` has granted nothing"
 
 
 def check_namesake_of_root(store: Store) -> Iterator[str]:

@@ -20,9 +20,6 @@ pub fn check_name(kind: Kind, name: &str) -> Result<(), GrantError> {
         None if name.is_empty() || name.len() > len_max => {
             format!("must have 1 to {len_max} characters")
         }
-        None if kind == Kind::User && name.starts_with('-') => {
-            "cannot begin with a hyphen".to_owned()
-        }
         None => return Ok(()),
     };
     let example = match kind {

@@ -33,7 +33,6 @@ impl Resource for User {
 }
 
 pub(super) fn create(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
-    check_new_name(scope, "UserName")?;
     entities::create(scope, transaction, |user: &mut User| {
         user.permissions.boundary = attachments::requested_boundary(scope)?;
         tags::add_requested(scope, user)
@@ -47,18 +46,7 @@ pub(super) fn rename(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Re
     if user.is_root_stand_in() || becomes_stand_in {
         require_root_for_stand_in(scope)?;
     }
-    check_new_name(scope, "NewUserName")?;
     entities::rename::<User>(scope, transaction)
-}
-
-/// Refuses a name that the operator's commands would take for an option.
-fn check_new_name(scope: &Scope<'_>, parameter: &str) -> Result<()> {
-    match scope.params.get(parameter) {
-        Some(name) if name.starts_with('-') => {
-            Err(QueryError::invalid(parameter, "not begin with a hyphen"))
-        }
-        _ => Ok(()),
-    }
 }
 
 /// Checks a change by which the cluster's root could get a service account.

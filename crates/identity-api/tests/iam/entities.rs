@@ -6,17 +6,6 @@ use crate::api::Iam;
 use crate::script::{ACCOUNT, call, listed, run, texts};
 
 #[test]
-fn new_name_of_a_user_cannot_look_like_an_option() {
-    let iam = Iam::start();
-    run(
-        &iam.root,
-        "CreateUser UserName=--help -> 400 ValidationError
-         CreateUser UserName=a-
-         UpdateUser UserName=a- NewUserName=-h -> 400 ValidationError",
-    );
-}
-
-#[test]
 fn names_are_validated_unique_and_listed_in_order() {
     let iam = Iam::start();
     for (kind, len_max, further) in [

@@ -69,11 +69,6 @@ pub(super) fn invalid(message: &str) -> AdminError {
     bad_request("XMinioAdminInvalidArgument", message)
 }
 
-pub(super) fn invalid_key(reason: &str) -> AdminError {
-    let message = format!("The access key is invalid. (access key {reason})");
-    bad_request("XMinioAdminInvalidAccessKey", &message)
-}
-
 pub(super) fn invalid_argument() -> AdminError {
     invalid("Invalid arguments specified. (Invalid arguments specified)")
 }

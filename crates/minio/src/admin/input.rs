@@ -164,12 +164,16 @@ pub(super) fn is_enabled(status: &str) -> Result<bool> {
 
 /// Checks the keys of a user or service account, with MinIO's texts for the keys that MinIO refuses too.
 pub(super) fn key_pair(id: &str, secret: &str) -> Result<KeyPair> {
+    let invalid_key = |reason: &str| {
+        let message = format!("The access key is invalid. (access key {reason})");
+        error::bad_request("XMinioAdminInvalidAccessKey", &message)
+    };
     mapping::key_pair(id, secret).map_err(|cause| match cause {
         MappingError::InvalidKey(_) if id.len() < 3 => {
-            error::invalid_key("length should be between 3 and 20")
+            invalid_key("length should be between 3 and 20")
         }
         MappingError::InvalidKey(_) if id.contains(['=', ',']) => {
-            error::invalid_key("contains one of reserved characters '=' or ','")
+            invalid_key("contains one of reserved characters '=' or ','")
         }
         MappingError::InvalidSecret if secret.len() < 8 => error::bad_request(
             "XMinioAdminInvalidSecretKey",

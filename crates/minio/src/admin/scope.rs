@@ -245,10 +245,6 @@ impl<'a> Scope<'a> {
         pair: &KeyPair,
     ) -> Result<()> {
         let stored = user.key(pair.id.as_str());
-        if stored.is_none() && pair.id.as_str().starts_with('-') {
-            // In the operator's commands, the key would be taken for an option.
-            return Err(error::invalid_key("must not begin with a hyphen"));
-        }
         if stored.is_none() || stored != self.input.key_with_secret.as_ref() {
             transaction.set_key(user, pair)?;
         }

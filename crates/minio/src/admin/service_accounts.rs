@@ -41,7 +41,7 @@ pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Resul
     let pair = input::key_pair(id, secret)?;
     (scope.call.note)("accessKey", id);
     require_free(scope, id, parent)?;
-    scope.set_key(transaction, &mut user, &pair)?;
+    transaction.set_key(&mut user, &pair)?;
     let expiration = format_time(edit(scope, &mut user, id)?.expires_ms.unwrap_or(0));
     transaction.put(user)?;
     let credentials = json!({"accessKey": id, "secretKey": secret, "expiration": expiration});
