@@ -339,6 +339,9 @@ impl Gateway {
         received_at: Duration,
     ) -> RequestMetrics {
         let seconds = self.request_series.count(&self.metrics, operation, status);
+        if matches!(status.as_u16(), 500 | 503) && !note::is_throttled() {
+            self.server_errors.inc();
+        }
         RequestMetrics {
             span,
             operation,

@@ -148,8 +148,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A tenth of the reads, writes or syncs of {{ $labels.path }}{{ if ne $labels.node `dev` }} of {{ $labels.node }}{{ end }} take over {{ $value | humanizeDuration }}. Check the disk, and `cairn admin top` for its load."
+      # The requests that a team's rate rejects with 503 count on neither side, so they neither raise nor hide the alert.
       - alert: CairnServerErrors
-        expr: sum by (namespace, job) (rate(cairn_http_requests_total{job="cairn",status=~"500|503"}[5m])) / sum by (namespace, job) (rate(cairn_http_requests_total{job="cairn"}[5m])) > 0.01
+        expr: >-
+          sum by (namespace, job) (rate(cairn_http_server_errors_total{job="cairn"}[5m]))
+          / (sum by (namespace, job) (rate(cairn_http_requests_total{job="cairn"}[5m]))
+          - sum by (namespace, job) (rate(cairn_http_requests_total{job="cairn",status=~"500|503"}[5m]))
+          + sum by (namespace, job) (rate(cairn_http_server_errors_total{job="cairn"}[5m]))) > 0.01
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -40,6 +40,22 @@ tests:
         eval_time: 6m
         exp_samples: [{labels: '{alertname="CairnTierFailing",severity="critical"}', value: 1}]
 
+  - name: throttled requests neither raise nor hide the alert about server errors
+    interval: 1m
+    input_series:
+      - {series: 'cairn_http_requests_total{job="cairn",namespace="throttled",status="200"}', values: 0+100x12}
+      - {series: 'cairn_http_requests_total{job="cairn",namespace="throttled",status="503"}', values: 0+6000x12}
+      - {series: 'cairn_http_server_errors_total{job="cairn",namespace="throttled"}', values: 0x12}
+      - {series: 'cairn_http_requests_total{job="cairn",namespace="both",status="200"}', values: 0+100x12}
+      - {series: 'cairn_http_requests_total{job="cairn",namespace="both",status="503"}', values: 0+6005x12}
+      - {series: 'cairn_http_server_errors_total{job="cairn",namespace="both"}', values: 0+5x12}
+      - {series: 'cairn_http_requests_total{job="cairn",namespace="down",status="503"}', values: 0+5x12}
+      - {series: 'cairn_http_server_errors_total{job="cairn",namespace="down"}', values: 0+5x12}
+    promql_expr_test:
+      - expr: count by (namespace) (ALERTS{alertname="CairnServerErrors",alertstate="firing"})
+        eval_time: 12m
+        exp_samples: [{labels: '{namespace="both"}', value: 1}, {labels: '{namespace="down"}', value: 1}]
+
   - name: a process is named by its pod, or else by its address
     interval: 1m
     input_series:

@@ -191,6 +191,9 @@ fn rates_limit_accounts_and_buckets_and_strangers_cannot_use_them_up() {
     let refused = throttled(|| account.send(get()));
     refused.assert_error(503, "SlowDown");
     assert_eq!(refused.header("x-cairn-effect"), Some("none"));
+    let scrape = server.scrape();
+    assert!(scrape.has_metric("cairn_http_server_errors_total"));
+    assert_eq!(scrape.count("cairn_http_server_errors_total", &[]), 0);
     admin(&server, "bucket quota one --clear");
 
     admin(&server, "account quota acme --requests-per-second 1");

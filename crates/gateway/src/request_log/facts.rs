@@ -44,6 +44,8 @@ pub(super) struct RequestFacts {
     pub(super) source_access: Option<Arc<BucketAccess>>,
     /// Set if the request belongs in the list of recent failures.
     pub(super) failure: Option<FailureCause>,
+    /// Whether the rate of an account or a bucket has rejected the request.
+    pub(super) is_throttled: bool,
 }
 
 impl RequestFacts {
@@ -79,6 +81,7 @@ impl RequestFacts {
             access: None,
             source_access: None,
             failure: None,
+            is_throttled: false,
         }
     }
 

@@ -158,6 +158,7 @@ pub(crate) fn received(len: u64) {
 pub(crate) fn error(error: &ApiError) {
     let code = error.code().name();
     let status = error.code().status();
+    update(|facts| facts.is_throttled = error.reason == Some(UnavailableReason::RateLimit));
     if !status.is_redirection() {
         let cause = error.cause.as_deref().filter(|_| status.is_server_error());
         let message = cause.unwrap_or(error.s3_error.message());
@@ -166,6 +167,13 @@ pub(crate) fn error(error: &ApiError) {
         let cause = FailureCause::new(status.as_u16(), code, message, reason);
         failure(code, error.outcome == Outcome::Unknown, cause);
     }
+}
+
+/// Returns whether the last noted error was that of an exceeded rate.
+pub(crate) fn is_throttled() -> bool {
+    CURRENT
+        .try_with(|current| current.facts().is_throttled)
+        .unwrap_or(false)
 }
 
 /// Notes a client error of a website. The list of recent failures omits it, because any visitor can cause one.

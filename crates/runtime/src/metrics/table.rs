@@ -370,6 +370,10 @@ pub const TABLE: &[MetricRow] = &[
         "S3 requests answered, by operation and HTTP status",
     ),
     counter(
+        "cairn_http_server_errors_total",
+        "S3 requests answered with 500 or 503, except those that a limit on requests or bytes per second rejected",
+    ),
+    counter(
         "cairn_http_throttled_requests_total",
         "Requests rejected by a limit on requests or bytes per second, by limit: account or bucket",
     ),
