@@ -35,6 +35,7 @@ tests:
     input_series:
       - {series: 'cairn_cluster_problems{job="cairn",instance="a",kind="tier-failing"}', values: 1x7}
       - {series: 'cairn_cluster_problems{job="cairn",instance="b",kind="tier-failing"}', values: 1x7}
+      - {series: 'cairn_build_info{job="cairn",instance="a"}', values: 1x7}
     promql_expr_test:
       - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
         eval_time: 6m
