@@ -19,7 +19,7 @@ use cairn_identity::minio::KMS_STATEMENT;
 use cairn_policy::policy::{Attachment, Policy};
 use serde_json::{Value, json};
 
-pub use anonymous::{has_translated_grant, is_failed_withdrawal, policy_for_mc};
+pub use anonymous::{adds_no_statement, has_translated_grant, is_failed_withdrawal, policy_for_mc};
 pub use bucket::{is_bucket_policy, translate_bucket_policy};
 use budget::Budget;
 use source::{Changes, Statement};

@@ -235,8 +235,8 @@ impl Compatibility {
         self.client.may_be_mc && self.has_minio_bucket()
     }
 
-    /// Whether the client gets an error if `mc anonymous` fails to withdraw a translated grant. A
-    /// bucket keeps such grants when it is made an ordinary one.
+    /// Whether the client gets an error if `mc anonymous` fails to withdraw a translated grant or a
+    /// public ACL. A bucket keeps such grants when it is made an ordinary one.
     pub const fn reports_failed_withdrawals(self) -> bool {
         self.client.may_be_mc
     }

@@ -129,6 +129,30 @@ fn rejected_signature_version_2_names_the_remedies() {
 }
 
 #[test]
+fn withdrawal_by_mc_fails_while_the_acl_keeps_the_bucket_public() {
+    let team = TeamServer::start(&[]);
+    let by_mc = |request: Request| {
+        let agent = "MinIO (linux; amd64) minio-go/v7.0.83 mc/RELEASE.2025-01-17T23-25-50Z";
+        team.send("ann", request.header("user-agent", agent))
+    };
+    let set_acl = |acl: &str| team.send("ann", setting("PUT", "acl").header("x-amz-acl", acl));
+    for name in ["publicAccessBlock", "ownershipControls"] {
+        team.send("ann", setting("DELETE", name)).ok();
+    }
+    set_acl("public-read").ok();
+
+    let denial = "'Effect': 'Deny', 'Principal': '*', 'Condition': {'StringEquals': {'aws:Referer': 'other'}}";
+    by_mc(put_policy(&[ALLOW_ALL, denial])).ok();
+    for withdrawal in [put_policy(&[denial]), setting("DELETE", "policy")] {
+        assert_error(&by_mc(withdrawal), "InvalidBucketState", "through its ACL");
+        assert!(!team.readers().contains(&"anonymous"));
+    }
+    team.send("ann", setting("DELETE", "policy")).ok();
+    set_acl("private").ok();
+    by_mc(setting("DELETE", "policy")).ok();
+}
+
+#[test]
 fn setting_blocks_public_access_from_the_creation_of_a_bucket() {
     let team = TeamServer::start(&[("CAIRN_S3_BLOCK_PUBLIC_ACCESS", "true")]);
     let block = |method| team.send("ann", setting(method, "publicAccessBlock"));

@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use cairn_identity::Directory;
-use cairn_minio::dialect::{is_bucket_policy, is_failed_withdrawal, policy_for_mc};
+use cairn_minio::dialect::{
+    adds_no_statement, is_bucket_policy, is_failed_withdrawal, policy_for_mc,
+};
 use cairn_policy::policy::{Attachment, NamedPrincipal, Policy, PolicyError};
 use cairn_policy::{AccountNumber, Arn, CanonicalId};
 use cairn_runtime::text;
@@ -23,6 +25,9 @@ use crate::request_body::RequestBody;
 
 const STAYS_PUBLIC: &str = "The policy was stored, but the bucket stays public: `mc anonymous set` cannot withdraw its \
                             imported grants. Run `cairn admin bucket private BUCKET`, or edit the policy in the console.";
+
+const ACL_STAYS_PUBLIC: &str = "The policy was changed, but the bucket stays public through its ACL, which `mc anonymous set` \
+                                cannot withdraw. Run `cairn admin bucket private BUCKET`, or set the ACL `private`.";
 
 /// Returns the bucket policy, byte for byte as it was stored. Only `mc` gets one from MinIO in a form that it can edit.
 pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
@@ -62,7 +67,7 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     }
     let engine = context.engine();
     engine.buckets().require_format(policy.min_format()).await?;
-    let stays_public = leaves_translated_grants(context, &text).await?;
+    let failure = withdrawal_failure(context, Some((text.as_str(), &policy))).await?;
     let index = bucket_settings::change(context, |rules| {
         let checked = rules.public_access.check_policy(&policy);
         checked.map_err(|_| ApiError::from(Code::AccessDenied))?;
@@ -70,16 +75,20 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     })
     .await?;
     // The error follows the change, so that the grants which `mc` could withdraw are gone.
-    if stays_public {
-        return Err(S3Error::with_message(Code::InvalidBucketState, STAYS_PUBLIC).into());
+    if let Some(message) = failure {
+        return Err(S3Error::with_message(Code::InvalidBucketState, message).into());
     }
     Ok(with_index(index, bucket_policy_stored()))
 }
 
 /// Removes the bucket policy. Succeeds if there is none.
 pub(super) async fn delete(context: OperationContext<'_>) -> OperationResult {
-    let index = bucket_settings::change(context, |_| Ok(SettingChange::Policy(None)));
-    Ok(with_index(index.await?, setting_removed()))
+    let failure = withdrawal_failure(context, None).await?;
+    let index = bucket_settings::change(context, |_| Ok(SettingChange::Policy(None))).await?;
+    if let Some(message) = failure {
+        return Err(S3Error::with_message(Code::InvalidBucketState, message).into());
+    }
+    Ok(with_index(index, setting_removed()))
 }
 
 /// Returns whether the bucket's policy makes it public. In the Ceph dialect, a public ACL counts too.
@@ -96,18 +105,33 @@ pub(super) async fn status(context: OperationContext<'_>) -> OperationResult {
     Ok(with_index(current.index, response))
 }
 
-/// Returns whether `mc` would report success for a withdrawal after which an imported bucket stays public.
-async fn leaves_translated_grants(
+/// Returns the error's message if `mc` would report success for a withdrawal after which the bucket stays public. `sent`
+/// is the new policy with its text, or `None` for a deletion.
+async fn withdrawal_failure(
     context: OperationContext<'_>,
-    sent: &str,
-) -> Result<bool, ApiError> {
+    sent: Option<(&str, &Policy)>,
+) -> Result<Option<&'static str>, ApiError> {
     if !context.compatibility().reports_failed_withdrawals() {
-        return Ok(false);
+        return Ok(None);
     }
     let current = bucket_settings::read(context).await?;
     let stored = current.value.settings.policy.as_ref();
     let stored = stored.map(|policy| String::from_utf8_lossy(policy.text.text()));
-    Ok(stored.is_some_and(|stored| is_failed_withdrawal(&stored, sent)))
+    let closes_policy = match (sent, stored.as_deref()) {
+        (None, _) => true,
+        (Some(_), None) => false,
+        (Some((text, _)), Some(stored)) if is_failed_withdrawal(stored, text) => {
+            return Ok(Some(STAYS_PUBLIC));
+        }
+        (Some((text, policy)), Some(stored)) => {
+            !policy.is_public() && adds_no_statement(stored, text)
+        }
+    };
+    let rules = context.bucket_access()?.rules();
+    let has_public_acl = rules.ownership.has_acls()
+        && rules.acl.is_public()
+        && !rules.public_access.ignore_public_acls;
+    Ok((closes_policy && has_public_acl).then_some(ACL_STAYS_PUBLIC))
 }
 
 /// Decodes a policy from UTF-8 or UTF-16. The policy is stored as UTF-8 without a byte-order mark.

@@ -71,6 +71,16 @@ pub fn is_failed_withdrawal(stored: &str, sent: &str) -> bool {
     is_withdrawal && (had_no_choice || grants().any(is_translated_plain_grant))
 }
 
+/// Whether `sent` has only statements of `stored`, as after `mc anonymous set none`.
+#[must_use]
+pub fn adds_no_statement(stored: &str, sent: &str) -> bool {
+    let parse = |text| source::parse(text, true, &mut Changes::default());
+    let (Ok(stored), Ok(sent)) = (parse(stored), parse(sent)) else {
+        return false;
+    };
+    sent.iter().all(|statement| stored.contains(statement))
+}
+
 /// Whether a policy has a translated grant, which `mc` passes over unless it gets the result of [`policy_for_mc`].
 #[must_use]
 pub fn has_translated_grant(stored: &str) -> bool {
