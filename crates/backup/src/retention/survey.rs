@@ -91,7 +91,7 @@ impl Survey {
                         Err(Error::Damaged(_) | Error::Key(_)) => false,
                         checked => checked.map(|()| true)?,
                     };
-                    let is_doubted = [suspect, checks.doubted_point].contains(&Some(number));
+                    let is_doubted = suspect == Some(number) || checks.doubts(number);
                     surveyed.state = state_of(&point, is_intact && !is_doubted);
                     survey.add_needs(point);
                 }

@@ -1,6 +1,6 @@
 //! Reads volumes back, records the results, and spreads the reading over time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
@@ -29,6 +29,8 @@ pub(crate) struct Checks {
     /// Number of a point whose trial restore has failed.
     #[serde(rename = "doubted_point_ms")]
     pub(crate) doubted_point: Option<u64>,
+    /// Numbers of the points that were in doubt when a later one was added.
+    pub(crate) earlier_doubted_points: BTreeSet<u64>,
     /// Time at which a requested check of any point has last passed, in milliseconds since 1970.
     pub(crate) passed_ms: Option<u64>,
     /// Number of the point that was written last, so that its loss is noticed.
@@ -80,7 +82,14 @@ impl Checks {
     /// Records a new point.
     pub(crate) fn add_point(&mut self, point: &Point) {
         self.newest_point = Some(point.number);
-        self.doubted_point = None;
+        self.earlier_doubted_points
+            .extend(self.doubted_point.take());
+        self.earlier_doubted_points.remove(&point.number);
+    }
+
+    /// Whether the trial restore of a point has failed.
+    pub(crate) fn doubts(&self, number: u64) -> bool {
+        self.doubted_point == Some(number) || self.earlier_doubted_points.contains(&number)
     }
 
     /// Returns the time since which all these volumes have been read back; `None` if some never were.
@@ -171,6 +180,21 @@ mod tests {
             .read_ms
             .extend(due.into_iter().map(|id| (id, now_ms)));
         count
+    }
+
+    #[test]
+    fn point_stays_in_doubt_after_later_backups() {
+        let mut checks = Checks {
+            doubted_point: Some(1),
+            ..Checks::default()
+        };
+        for number in [2, 3] {
+            checks.add_point(&Point {
+                number,
+                ..Point::default()
+            });
+            assert!(checks.doubts(1) && !checks.doubts(number));
+        }
     }
 
     #[test]
