@@ -137,7 +137,7 @@ impl Verification<'_> {
                         self.lookout.report_damage(newest, &error).await;
                     }
                     checks.read_ms.remove(volume);
-                    archive.mark_damaged(volume).await?;
+                    self.lookout.mark_damaged(archive, volume).await?;
                     outcome = outcome.and(Err(error));
                 }
                 Err(error) => {

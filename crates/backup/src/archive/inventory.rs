@@ -57,6 +57,11 @@ impl Inventory {
         Ok(inventory)
     }
 
+    /// Counts these volumes as damaged, although the place has no mark for them.
+    pub(crate) fn add_damaged(&mut self, volumes: &BTreeSet<String>) {
+        self.damaged.extend(volumes.iter().cloned());
+    }
+
     /// Returns the bytes of all volumes and packs.
     pub(crate) fn len_bytes(&self) -> u64 {
         self.len_bytes

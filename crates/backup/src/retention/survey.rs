@@ -52,13 +52,18 @@ pub(super) struct VolumeUse {
 }
 
 impl Survey {
-    /// Reads the place. `suspect` is the number of a point in which reading has found damage.
+    /// Reads the place. `suspect` is the number of a point in which reading has found damage, and `unmarked`
+    /// has the damaged volumes whose marks the place has refused.
     ///
     /// Cost: a listing of all files, and a read of each point.
     ///
     /// # Errors
     /// When the place fails.
-    pub(crate) async fn take(archive: &Archive, suspect: Option<u64>) -> Result<Self, Error> {
+    pub(crate) async fn take(
+        archive: &Archive,
+        suspect: Option<u64>,
+        unmarked: &BTreeSet<String>,
+    ) -> Result<Self, Error> {
         let listed = archive.numbers().await?;
         let files: Vec<(u64, Option<VersionedFile>)> = match archive.versions().await? {
             Some(versions) => {
@@ -67,7 +72,8 @@ impl Survey {
             }
             None => listed.iter().map(|number| (*number, None)).collect(),
         };
-        let inventory = Inventory::take(archive).await?;
+        let mut inventory = Inventory::take(archive).await?;
+        inventory.add_damaged(unmarked);
         let checks = archive.checks().await?;
         let mut survey = Self::of_volumes(archive, &inventory);
         survey.has_had_point = checks.newest_point.is_some();

@@ -17,7 +17,7 @@ impl Archive {
             all_ms: retention_ms,
             ..Retention::default()
         };
-        let mut survey = Box::pin(Survey::take(self, None)).await?;
+        let mut survey = Box::pin(Survey::take(self, None, &BTreeSet::new())).await?;
         let expired = survey.plan(retention, None, newest.time_ms).expired();
         Box::pin(survey.remove(&expired, Sweep::All)).await
     }
@@ -67,7 +67,9 @@ async fn point_under_another_key_keeps_only_the_volumes_of_that_key() {
     draft(&rotated, 2).await;
 
     assert_eq!(back_up(&rotated, 3, 100).await, [1, 3].into());
-    let survey = Survey::take(&rotated, None).await.unwrap();
+    let survey = Survey::take(&rotated, None, &BTreeSet::new())
+        .await
+        .unwrap();
     assert_eq!(survey.missing_keys(), [archive.key_id()].into());
 }
 
@@ -100,6 +102,24 @@ async fn last_intact_point_stays_behind_damaged_ones() {
 }
 
 #[tokio::test]
+async fn damage_without_a_mark_counts_for_all_points_that_share_the_volume() {
+    let (_, archive) = archive();
+    archive.commit(draft(&archive, 1).await).await.unwrap();
+    let shared = archive.commit(draft(&archive, 2).await).await.unwrap();
+    let mut newest = draft(&archive, 3).await;
+    newest.volumes.extend(shared.volumes.clone());
+    archive.commit(newest).await.unwrap();
+
+    let unmarked: BTreeSet<String> = shared.volumes.iter().cloned().collect();
+    let survey = Survey::take(&archive, Some(3), &unmarked).await.unwrap();
+    let retention = Retention {
+        all_ms: 10,
+        ..Retention::default()
+    };
+    assert_eq!(survey.plan(retention, None, 900).expendable(), [2]);
+}
+
+#[tokio::test]
 async fn failed_backup_keeps_its_finished_volumes_until_all_is_swept() {
     let (_, archive) = archive();
     back_up(&archive, 1, 100).await;
@@ -112,7 +132,9 @@ async fn failed_backup_keeps_its_finished_volumes_until_all_is_swept() {
         (&[1][..], Sweep::SparingUnfinishedBackup, 2),
         (&[], Sweep::All, 1),
     ] {
-        let mut survey = Survey::take(&archive, None).await.unwrap();
+        let mut survey = Survey::take(&archive, None, &BTreeSet::new())
+            .await
+            .unwrap();
         let needed_bytes = survey.used_bytes - survey.unneeded_bytes(numbers);
         survey.remove(numbers, sweep).await.unwrap();
         assert_eq!(count_packs(&archive).await, pack_count);

@@ -39,10 +39,11 @@ impl Schedule {
 
     /// Reads the points of the place, and applies the retention to them. Changes nothing.
     pub(crate) async fn survey(&self, archive: &Archive) -> Result<(Survey, Plan)> {
-        // Both precede the listing, so that a point which is added meanwhile is not missed.
+        // These precede the listing, so that a point which is added meanwhile is not missed.
         let newest = self.lookout.newest().await;
         let suspect = self.lookout.damaged_point().await;
-        let survey = Box::pin(Survey::take(archive, suspect)).await?;
+        let unmarked = self.lookout.unmarked_volumes().await;
+        let survey = Box::pin(Survey::take(archive, suspect, &unmarked)).await?;
         ensure!(
             newest.is_none_or(|newest| survey.contains(newest.point.number)),
             "the newest backup has just vanished from the place"

@@ -98,6 +98,8 @@ struct Memory {
     compared: Option<(u64, Result<Arc<NewestPoint>, String>)>,
     /// Number of a point in which reading has found damage, with the reason. The place may not take a mark.
     read_damage: Option<(u64, String)>,
+    /// Damaged volumes whose marks the place has refused.
+    unmarked: BTreeSet<String>,
     sizes: KnownSizes,
     kept: KeptPoints,
     /// Volumes that a drill could not read. They are read back next.
@@ -192,6 +194,19 @@ impl Lookout {
     pub(super) async fn damaged_point(&self) -> Option<u64> {
         let memory = self.memory.lock().await;
         memory.read_damage.as_ref().map(|(number, _)| *number)
+    }
+
+    /// Returns the ids of the damaged volumes whose marks the place has refused.
+    pub(super) async fn unmarked_volumes(&self) -> BTreeSet<String> {
+        self.memory.lock().await.unmarked.clone()
+    }
+
+    /// Marks a volume as damaged. If the place fails, the damage is remembered until a later call succeeds.
+    pub(crate) async fn mark_damaged(&self, archive: &Archive, volume: &str) -> Result<(), Error> {
+        self.memory.lock().await.unmarked.insert(volume.to_owned());
+        archive.mark_damaged(volume).await?;
+        self.memory.lock().await.unmarked.remove(volume);
+        Ok(())
     }
 
     /// Returns the ids of the volumes that any point needs, except those that are known to be damaged.
@@ -499,7 +514,8 @@ async fn compare(
     mut point: Point,
     memory: &mut Memory,
 ) -> Result<Result<Arc<NewestPoint>, String>, Error> {
-    let inventory = Inventory::take(archive).await?;
+    let mut inventory = Inventory::take(archive).await?;
+    inventory.add_damaged(&memory.unmarked);
     memory.kept.compare(&inventory, &mut memory.sizes).await?;
     match inventory.check(&mut point, &mut memory.sizes).await {
         Err(error @ Error::Damaged(_)) => return Ok(Err(error.to_string())),

@@ -92,6 +92,10 @@ impl Schedule {
     /// Saves and records a point. Fails if it cannot restore everything.
     async fn add_point(&self, archive: &Archive) -> Result<Point> {
         Box::pin(self.refuse_own_bucket(archive)).await?;
+        // Without its mark, the new point would use a damaged volume again.
+        for volume in self.lookout.unmarked_volumes().await {
+            Box::pin(self.lookout.mark_damaged(archive, &volume)).await?;
+        }
         let is_resumed = self.agenda.current().await.is_saving;
         let beginning = self.agenda.change(|now| {
             now.is_saving = true;
