@@ -192,15 +192,13 @@ impl Schedule {
         // A node of an earlier release would neither keep the blobs of a running backup, nor continue it.
         if site.local.is_in_cluster() && site.meta.apply_version().await.ok()? < BLOB_LEASE_VERSION
         {
-            state.obstacle = Some(UPGRADE_UNFINISHED.to_owned());
-            site.take_over(term, state);
+            Box::pin(self.publish_obstacle(term, state, UPGRADE_UNFINISHED.to_owned())).await;
             return None;
         }
         match site.key_guard.check().await {
             Ok(()) => {}
             Err(ChangeError::Refused(reason)) => {
-                state.obstacle = Some(reason);
-                site.take_over(term, state);
+                Box::pin(self.publish_obstacle(term, state, reason)).await;
                 return None;
             }
             Err(_) => return None,
@@ -208,6 +206,19 @@ impl Schedule {
         self.agenda.load(&mut state).await.ok()?;
         site.take_over(term, state);
         Some(())
+    }
+
+    /// Publishes why the work cannot begin. An operator who waits for a deletion learns that it is not done.
+    async fn publish_obstacle(&self, term: u64, mut state: FullBackup, obstacle: String) {
+        let mut recorded = FullBackup::default();
+        let is_known = self.agenda.load(&mut recorded).await.is_ok();
+        state.pruning_error = if is_known && !recorded.is_pruning {
+            recorded.pruning_error
+        } else {
+            Some(format!("the backup cannot begin: {obstacle}"))
+        };
+        state.obstacle = Some(obstacle);
+        self.site.take_over(term, state);
     }
 
     async fn keep_working(&self) {
