@@ -86,11 +86,13 @@ impl Schedule {
     }
 
     /// Deletes points that the present settings would not keep, until the backup that has just failed would fit.
-    /// Returns whether that has freed any space.
+    /// Returns whether that has deleted a point and freed space.
     pub(super) async fn make_room(&self, archive: &Archive) -> Result<bool> {
         let attempt = self.site.state();
-        let needed_bytes = attempt.activity_total_bytes.max(1);
-        let lacking_bytes = needed_bytes.saturating_sub(attempt.activity_bytes).max(1);
+        let lacking_bytes = attempt
+            .activity_total_bytes
+            .saturating_sub(attempt.activity_bytes)
+            .max(1);
         let (mut survey, plan) = self.survey(archive).await?;
         let mut expendable = plan.expendable();
         // The files of the failed attempt make no room, because the next one sends them again.
@@ -101,12 +103,13 @@ impl Schedule {
         }
         let counts: Vec<usize> = (0..expendable.len()).collect();
         let count =
-            counts.partition_point(|count| gain(expendable.split_at(*count).0) < needed_bytes);
+            counts.partition_point(|count| gain(expendable.split_at(*count).0) < lacking_bytes);
         expendable.truncate(count);
         tracing::info!(points = ?expendable, "the backup's place is full, so old backups give way");
         let used_bytes = survey.used_bytes;
         self.remove(&mut survey, &expendable, Sweep::All).await?;
-        Ok(survey.used_bytes < used_bytes)
+        let has_deleted = expendable.iter().any(|number| !survey.contains(*number));
+        Ok(has_deleted && survey.used_bytes < used_bytes)
     }
 
     /// Stores an operator's order, which `prune` carries out.

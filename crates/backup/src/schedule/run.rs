@@ -41,11 +41,15 @@ impl Schedule {
             tracing::debug!(%error, "failed to finish an interrupted deletion of old backups");
         }
         let mut saved = Box::pin(self.save_and_check(&archive, state)).await;
-        if saved.as_ref().is_err_and(is_lack_of_space) {
+        // The shortfall is an estimate. Each round deletes a point, so the rounds end.
+        while saved.as_ref().is_err_and(is_lack_of_space) {
             match Box::pin(self.make_room(&archive)).await {
                 Ok(true) => saved = Box::pin(self.save_and_check(&archive, state)).await,
-                Ok(false) => {}
-                Err(error) => tracing::debug!(%error, "failed to make room for a backup"),
+                Ok(false) => break,
+                Err(error) => {
+                    tracing::debug!(%error, "failed to make room for a backup");
+                    break;
+                }
             }
         }
         if saved.is_err() {
