@@ -122,20 +122,22 @@ impl Bucket {
             .boxed()
     }
 
-    /// Returns the name of the first object directly in `folder` whose storage class requires `RestoreObject` at AWS.
+    /// Returns the names of the objects directly in `folder` whose storage class requires `RestoreObject` at AWS.
     ///
     /// # Errors
     /// When the server does not reply, or rejects a request.
-    pub async fn first_in_archive_class(&self, folder: &str) -> io::Result<Option<String>> {
+    pub async fn names_in_archive_class(&self, folder: &str) -> io::Result<Vec<String>> {
+        let mut names = Vec::new();
         let classes = [StorageClass::Glacier, StorageClass::DeepArchive];
         let mut pages = self.pages(self.key(folder), ListingKind::Objects);
         while let Some(page) = pages.try_next().await? {
-            let mut objects = page.versions.iter();
-            if let Some(object) = objects.find(|object| classes.contains(&object.storage_class)) {
-                return Ok(object.key.strip_prefix(&self.prefix).map(str::to_owned));
+            for object in &page.versions {
+                if classes.contains(&object.storage_class) {
+                    names.extend(object.key.strip_prefix(&self.prefix).map(str::to_owned));
+                }
             }
         }
-        Ok(None)
+        Ok(names)
     }
 
     /// Returns the objects directly under the prefix whose names follow `after`, each with its name in place of the key.

@@ -43,7 +43,7 @@ pub struct FullBackup {
     pub is_quiet: bool,
     /// Time at which the newest point was last read from the place; `None` just after a start.
     pub compared_ms: Option<u64>,
-    /// Time of the newest point; `None` if there is none, or it has a defect.
+    /// Time of the newest point; `None` if there is none, it has a defect, or the place has archived files.
     pub restorable_ms: Option<u64>,
     /// Reason why the newest point cannot be restored.
     pub defect: Option<String>,

@@ -11,6 +11,9 @@ use cairn_runtime::Mutex;
 use cairn_s3_client::Bucket;
 use futures::stream::BoxStream;
 
+/// Maximum number of files in an archive class that one search tries to read.
+const PROBES_MAX: usize = 100;
+
 pub(super) struct BucketStore {
     bucket: Bucket,
     /// Last answer to `FileVersions::has_object_lock`; `None` before the first one, and after a denied read.
@@ -53,14 +56,20 @@ impl BackupStore for BucketStore {
     }
 
     async fn find_archived(&self, folder: &str) -> io::Result<Option<String>> {
-        let Some(name) = self.bucket.first_in_archive_class(folder).await? else {
-            return Ok(None);
-        };
-        // At some servers the class is only a label, and at AWS the file may have been restored.
-        match self.bucket.read(&name, None, Some(0..1)).await {
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(Some(name)),
-            read => read.map(|_| None),
+        let names = self.bucket.names_in_archive_class(folder).await?;
+        let step = names.len().div_ceil(PROBES_MAX).max(1);
+        // At some servers the class is only a label, and at AWS a file may have been restored. Restores tend to go in
+        // the order of the names, so the sample begins with the last one.
+        for name in names.into_iter().rev().step_by(step) {
+            match self.bucket.read(&name, None, Some(0..1)).await {
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                    return Ok(Some(name));
+                }
+                Err(error) => return Err(error),
+                Ok(_) => {}
+            }
         }
+        Ok(None)
     }
 
     async fn delete(&self, name: &str) -> io::Result<()> {

@@ -128,4 +128,13 @@ async fn file_counts_as_archived_only_if_it_cannot_be_read() {
         let found = store.find_archived("packs/").await.unwrap();
         assert_eq!(found.as_deref(), expected);
     }
+    for (restored, archived) in [("packs/1", "packs/2"), ("packs/2", "packs/1")] {
+        let files = [
+            (format!("own/{restored}"), true),
+            (format!("own/{archived}"), false),
+        ];
+        server.0.lock().archived = files.into();
+        let found = store.find_archived("packs/").await.unwrap();
+        assert_eq!(found.as_deref(), Some(archived));
+    }
 }

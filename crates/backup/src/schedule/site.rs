@@ -107,12 +107,17 @@ impl Site {
 
     /// Returns the term and the state of the backup; `None` unless this process writes it.
     pub(crate) fn published(&self) -> Option<(u64, FullBackup)> {
-        self.published.lock().clone()
+        let (term, mut state) = self.published.lock().clone()?;
+        if state.archived_file.is_some() {
+            state.restorable_ms = None;
+        }
+        Some((term, state))
     }
 
-    /// Returns the published state of the backup.
+    /// Returns the state of the backup for the schedule. It keeps the time of a point with archived files, because
+    /// another backup would not bring those back.
     pub(crate) fn state(&self) -> FullBackup {
-        let published = self.published();
+        let published = self.published.lock().clone();
         published.map(|(_, state)| state).unwrap_or_default()
     }
 
@@ -125,7 +130,7 @@ impl Site {
 
     /// Copies the times of the newest point from the published state into the gauges.
     pub(super) fn export_times(&self) {
-        let state = self.state();
+        let state = self.published().map(|(_, state)| state).unwrap_or_default();
         let export = |name, time_ms: Option<u64>| {
             let seconds = time_ms.unwrap_or(0) / 1000;
             self.metrics.gauge(name, &[]).set(gauge_value(seconds));

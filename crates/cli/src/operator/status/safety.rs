@@ -95,7 +95,9 @@ pub(super) fn backup_line(status: &ClusterStatus) -> Option<String> {
     };
     let state = match backup.restorable_ms {
         None if backup.is_quiet => "none while the store is quiet".to_owned(),
-        None if backup.defect.is_some() => "not restorable".to_owned(),
+        None if backup.defect.is_some() || backup.archived_file.is_some() => {
+            "not restorable".to_owned()
+        }
         None if status.lacks_root_leader() => UNKNOWN_WITHOUT_LEADER.to_owned(),
         None => "none yet".to_owned(),
         Some(time) => {

@@ -193,6 +193,7 @@ fn check_point(backup: &FullBackup, now_ms: u64) -> Option<Finding> {
             format!("the newest backup at {place} cannot be restored: {defect}"),
             "a new one starts by itself, so wait for it",
         ),
+        (None, None) if backup.archived_file.is_some() => return None,
         (None, None) => (
             FindingKind::BackupMissing,
             format!("no backup at {place} is known yet"),
