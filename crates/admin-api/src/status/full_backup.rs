@@ -121,7 +121,7 @@ pub struct ReadBack {
     pub period_ms: Option<u64>,
     /// Time since which all of `len_bytes` have been read, in milliseconds since 1970; `None` if some never were.
     pub verified_ms: Option<u64>,
-    /// Numbers of the points that have missing or damaged files, the oldest first.
+    /// Numbers of the points that have missing or damaged files, or have vanished, the oldest first.
     pub damaged_points: Vec<u64>,
     /// Number of the points that are not read, because the store lacks their master key.
     pub points_without_key: u64,

@@ -24,11 +24,18 @@ pub(super) async fn review(
     if let Some(reason) = schedule.deletion_obstacle(&survey).await {
         return Err(refusal(reason));
     }
+    let mut vanished = schedule.lookout.vanished_points();
+    vanished.retain(|number| {
+        !survey.contains(*number) && request.forget.iter().any(|name| is_name_of(name, *number))
+    });
     let mut numbers = match (request.forget.as_slice(), request.shortens) {
         ([], false) => plan.expired(),
         ([], true) => plan.expired_if_shortened(),
         (names, _) => {
-            let found = names.iter().map(|name| forgettable(&plan, name.trim()));
+            let names = names
+                .iter()
+                .filter(|name| !vanished.iter().any(|number| is_name_of(name, *number)));
+            let found = names.map(|name| forgettable(&plan, name.trim()));
             found.collect::<Result<_, _>>()?
         }
     };
@@ -46,9 +53,15 @@ pub(super) async fn review(
         number: fate.number,
         time_ms: fate.time_ms,
     };
+    let mut points: Vec<PrunedPoint> = deleted.iter().map(describe).collect();
+    points.extend(vanished.into_iter().map(|number| PrunedPoint {
+        number,
+        time_ms: number,
+    }));
+    points.sort_by_key(|point| point.number);
     Ok(PruneReview {
         location,
-        points: deleted.iter().map(describe).collect(),
+        points,
         kept_points: kept.len() as u64,
         newest_point: kept.last().map(|fate| fate.number),
         longer_kept_points: plan.longer_kept_count(),
@@ -79,6 +92,11 @@ fn require_writer(schedule: &Schedule) -> Result<(), ChangeError> {
 
 fn refusal(reason: &str) -> ChangeError {
     ChangeError::Refused(format!("no backup can be deleted now: {reason}"))
+}
+
+/// Whether `name` is the number of a point whose file is gone, or the time that the status shows for it.
+fn is_name_of(name: &str, number: u64) -> bool {
+    [number.to_string(), Time(number).to_string()].contains(&name.trim().to_owned())
 }
 
 /// Returns the number of the point that `name` names by its number or its time, if that point may be deleted.

@@ -171,6 +171,9 @@ impl Schedule {
         let unprotected = fates.filter(|fate| fate.protection <= Protection::Previous);
         let mut numbers: Vec<u64> = unprotected.map(|fate| fate.number).collect();
         numbers.retain(|number| ordered.contains(number));
+        let gone = ordered.iter().filter(|number| !survey.contains(**number));
+        let gone: Vec<u64> = gone.copied().collect();
+        self.lookout.roll.lock().release(&gone);
         self.remove(&mut survey, &numbers, Sweep::All).await?;
         tracing::info!(points = ?numbers, "pruned the backup");
         let left = ordered.iter().filter(|number| survey.contains(**number));
@@ -190,7 +193,9 @@ impl Schedule {
         self.agenda
             .change(|now| now.is_deleting = is_deleting)
             .await?;
+        self.lookout.roll.lock().release(numbers);
         let removed = Box::pin(survey.remove(numbers, sweep)).await;
+        self.lookout.roll.lock().is_suspended = false;
         self.agenda.change(|now| now.is_deleting = false).await?;
         self.publish_space(survey).await;
         Ok(removed?)

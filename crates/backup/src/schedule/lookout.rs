@@ -15,6 +15,7 @@ use cairn_s3_client::is_key_refusal;
 use tokio::sync::{Mutex, watch};
 
 use super::Site;
+use super::roll::Roll;
 use crate::archive::point::{Dependencies, Point};
 use crate::archive::{Archive, Inventory, KnownSizes};
 use crate::error::Error;
@@ -63,6 +64,8 @@ pub(crate) struct Lookout {
     verify_period: Duration,
     /// Locked during a look, so that an earlier look never publishes after a later one.
     memory: Mutex<Memory>,
+    /// Outlasts `memory`, which a look may discard during a deletion.
+    pub(super) roll: cairn_runtime::Mutex<Roll>,
     tickets: watch::Sender<Tickets>,
 }
 
@@ -153,6 +156,7 @@ impl Lookout {
             directory: places.backup_directory(),
             verify_period,
             memory: Mutex::default(),
+            roll: cairn_runtime::Mutex::default(),
             tickets: watch::Sender::default(),
         }
     }
@@ -160,6 +164,12 @@ impl Lookout {
     /// Discards the results of earlier looks, because another leader may have changed the place since.
     pub(super) async fn forget(&self) {
         *self.memory.lock().await = Memory::default();
+        *self.roll.lock() = Roll::default();
+    }
+
+    /// Returns the numbers of the older points that somebody else has deleted during this term.
+    pub(crate) fn vanished_points(&self) -> Vec<u64> {
+        self.roll.lock().vanished()
     }
 
     /// Waits for a look that begins after this call. If the future is dropped, the look goes on.
@@ -281,6 +291,7 @@ impl Lookout {
         };
         if self.site.store.is_paused() {
             *memory = Memory::default();
+            self.roll.lock().enter(&BTreeSet::new());
             return self.publish(&memory);
         }
         if memory.history_ms != Some(archive.history_ms) {
@@ -348,6 +359,10 @@ impl Lookout {
         self.site.store.confirm().await?;
         self.examine_medium().await;
         let numbers = archive.numbers().await?;
+        // With Object Lock, a point that an earlier release has expired may leave the list only later.
+        if archive.versions().await?.is_none() {
+            self.roll.lock().enter(&numbers);
+        }
         let newest = numbers.last().copied();
         let now = self.site.clock.monotonic();
         let kept = &mut memory.kept;
@@ -492,12 +507,15 @@ impl Lookout {
     }
 
     fn summarize(&self, kept: &KeptPoints, checks: &Checks) -> ReadBack {
+        let mut damaged_points = kept.damaged();
+        damaged_points.extend(self.vanished_points());
+        damaged_points.sort_unstable();
         ReadBack {
             points: kept.count(),
             len_bytes: kept.intact_volumes().map(|(_, len)| len).sum(),
             period_ms: self.rotation(kept).map(Rotation::round_ms),
             verified_ms: checks.verified_ms(kept.intact_volumes()),
-            damaged_points: kept.damaged(),
+            damaged_points,
             points_without_key: kept.count_without_key(),
         }
     }

@@ -154,7 +154,8 @@ fn check_older_points(backup: &FullBackup) -> Option<Finding> {
         counted(damaged.len() as u64, "older backup"),
         Time(*damaged.last()?)
     );
-    let cure = "check the place's disk, and look them up";
+    let cure =
+        "check the place's disk, forget those that are no longer listed, and look up the others";
     let finding = FindingKind::BackupDamaged.about(Subject::Place(place.clone()), cause);
     Some(finding.cure_with(cure, "cairn admin backup list"))
 }
