@@ -3,12 +3,15 @@
 //! Nothing is deleted, so no lock is bypassed: the versions stay, and reading them fails. But while such a blob is
 //! unreadable, the census, repair and moves pass over it, and a backup without it is complete.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{MetaClient, MutateError, QueryError, WorkRecords};
+use cairn_types::id::{BlobId, GroupId};
 use serde::{Deserialize, Serialize};
 
 use crate::presence::BlobSurvey;
+use crate::survey::Surveyor;
 
 const RECORD: &str = "given-up-blobs";
 
@@ -46,6 +49,38 @@ impl GivenUp {
     /// Whether the blob with this id was given up.
     pub fn contains(&self, blob: &str) -> bool {
         self.blobs.contains(blob)
+    }
+
+    /// Removes the blobs on disks that are readable again from the record, so that a second loss is reported.
+    ///
+    /// # Errors
+    /// When a metadata group does not reply.
+    pub async fn forget_readable(surveyor: &Surveyor, layout: &Layout) -> Result<(), MutateError> {
+        let meta = surveyor.blobs.meta();
+        let mut by_group: BTreeMap<GroupId, Vec<BlobId>> = BTreeMap::new();
+        let mut record = Self::load(meta).await?;
+        for text in &record.blobs {
+            if let Ok(blob) = BlobId::parse(text) {
+                by_group.entry(blob.group()).or_default().push(blob);
+            }
+        }
+        let mut entries = Vec::new();
+        for group in &layout.topology().data_groups {
+            if let Some(blobs) = by_group.remove(group) {
+                entries.extend(surveyor.blobs.entries(*group, &blobs).await?);
+            }
+        }
+        let mut readable = surveyor.survey(layout, entries).await?;
+        readable.retain(BlobSurvey::is_readable);
+        if readable.is_empty() {
+            return Ok(());
+        }
+        // An operator may have given up more meanwhile.
+        record = Self::load(meta).await?;
+        for blob in readable {
+            record.blobs.remove(&blob.entry.extent.blob.to_string());
+        }
+        record.store(meta).await
     }
 
     /// Removes and returns the blobs that are unreadable and given up. Sends no query if all are readable.

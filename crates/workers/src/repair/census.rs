@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cairn_census::reports::CENSUS_RECORD;
-use cairn_census::{Census, GroupTotals, PASS_RECORD, Pass};
+use cairn_census::{Census, GivenUp, GroupTotals, PASS_RECORD, Pass};
 use cairn_cluster_client::QueryError;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::{Mutex, millis};
@@ -203,6 +203,7 @@ pub(super) async fn run(term: &Term<'_>) {
                 continue;
             }
         }
+        Box::pin(forget_readable(term)).await;
         stale::search_disks(term).await;
         // The first part of a continued pass has missed all changes since, and its backlog may be forgotten.
         if is_continued {
@@ -214,6 +215,14 @@ pub(super) async fn run(term: &Term<'_>) {
                 duration,
             });
         }
+    }
+}
+
+/// Ends the giving up of blobs that have come back. After a failure, the next census does that.
+async fn forget_readable(term: &Term<'_>) {
+    let layout = term.topology.current();
+    if let Err(error) = GivenUp::forget_readable(&term.surveyor, &layout).await {
+        tracing::debug!(%error, "failed to check the blobs that were given up");
     }
 }
 
