@@ -3,15 +3,17 @@
 use std::io;
 use std::path::Path;
 
+use bytes::Bytes;
 use cairn_types::cluster::Topology;
-use cairn_types::id::NodeId;
-use cairn_types::namespace::WorkRecord;
+use cairn_types::id::{Epoch, GroupId, NodeId};
+use cairn_types::namespace::{Query, RootQuery, RootView, View, WorkRecord};
 use cairn_types::time::Timestamp;
 
 use crate::backup::replay::open_tables;
 use crate::database::Resources;
 use crate::label::Label;
 use crate::salvage::{Salvage, SalvageReport};
+use crate::state::Tables;
 use crate::{damage, keeper, restore, watermark};
 
 /// Contents of a stopped node, as far as a salvage would bring them back.
@@ -33,6 +35,8 @@ pub struct ReplicaSurvey {
     pub topology: Topology,
     /// Those of the requested work records that exist and are readable.
     pub records: Vec<WorkRecord>,
+    /// Secrets of the first readable access keys and cluster keys, each sealed by a master key.
+    pub sealed_secrets: Vec<Bytes>,
 }
 
 impl ReplicaSurvey {
@@ -68,6 +72,35 @@ impl ReplicaSurvey {
             last_indexes: groups.iter().map(|tables| tables.applied_index()).collect(),
             topology: restore::read_topology(root)?,
             records: records.collect(),
+            sealed_secrets: sealed_secrets(root),
         })
     }
+}
+
+fn sealed_secrets(root: &Tables) -> Vec<Bytes> {
+    let accounts = RootQuery::Identities {
+        known: Epoch::new(0),
+        after: None,
+        limit: 500,
+    };
+    let cluster_keys = RootQuery::ClusterKeys {
+        from: String::new(),
+        limit: 1000,
+    };
+    let mut secrets = Vec::new();
+    for query in [accounts, cluster_keys] {
+        let view = cairn_catalog::query(&root.latest(), GroupId::ROOT, &Query::Root(query));
+        match view {
+            Ok(Ok(View::Root(RootView::Identities(Some(page))))) => {
+                let keys = page.entries.iter().flat_map(|entry| &entry.keys);
+                secrets.extend(keys.map(|key| key.secret.as_bytes().clone()));
+            }
+            Ok(Ok(View::Root(RootView::ClusterKeys(keys)))) => {
+                let versions = keys.iter().flat_map(|key| &key.versions);
+                secrets.extend(versions.map(|version| version.sealed.clone()));
+            }
+            Ok(_) | Err(_) => {}
+        }
+    }
+    secrets
 }

@@ -57,6 +57,8 @@ pub(super) enum Way {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Obstacle {
     LackingKey,
+    /// The service has the key of its store, and the operator has named another one.
+    WrongKeyCopy,
     /// Only a backup would help, and none was found.
     NoBackup,
     /// The metadata is there, but the objects lack disks, and no backup was found.
@@ -96,6 +98,9 @@ pub(super) fn choose(facts: &Facts, wishes: &Wishes) -> Result<Way, Obstacle> {
             return Ok(Way::RestoreBackup);
         }
     }
+    if facts.has_wrong_key_copy {
+        return Err(Obstacle::WrongKeyCopy);
+    }
     if facts.lacking_key.is_some() && !wishes.is_key_lost {
         return Err(Obstacle::LackingKey);
     }
@@ -123,7 +128,8 @@ pub(super) fn choose(facts: &Facts, wishes: &Wishes) -> Result<Way, Obstacle> {
 pub(super) fn needs_backup(facts: &Facts, wishes: &Wishes) -> bool {
     !matches!(
         choose(facts, wishes),
-        Ok(Way::Start | Way::Salvage(_) | Way::ContinueRestore) | Err(Obstacle::LackingKey)
+        Ok(Way::Start | Way::Salvage(_) | Way::ContinueRestore)
+            | Err(Obstacle::LackingKey | Obstacle::WrongKeyCopy)
     )
 }
 

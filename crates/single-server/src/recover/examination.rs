@@ -171,6 +171,9 @@ impl Examination {
                     stored.extend(
                         settings.map(|settings| (copy.progress(), Place::stored(settings))),
                     );
+                    let mut secrets = survey.sealed_secrets.iter();
+                    self.facts.has_wrong_key_copy |=
+                        secrets.any(|sealed| self.keys.displace_key_of(sealed));
                     self.cluster = Some(survey.topology.cluster);
                     self.facts.copies.push(copy);
                 }

@@ -25,6 +25,8 @@ pub(super) struct Facts {
     pub(super) refusal: Option<String>,
     /// Id of a master key that the store needs, and that is not available.
     pub(super) lacking_key: Option<String>,
+    /// Whether the operator's copy of the master key would take the place of a key that the store uses.
+    pub(super) has_wrong_key_copy: bool,
     /// File to which the operator's copy of the master key has to be written.
     pub(super) key_target: Option<PathBuf>,
     /// Backup of the metadata on the disks.

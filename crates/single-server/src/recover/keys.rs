@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use anyhow::Result;
-use cairn_crypto::{KeyRing, MasterKey};
+use cairn_crypto::package::sealed_under;
+use cairn_crypto::{KeyId, KeyRing, MasterKey};
 use cairn_startup::keys::master_key::{FILE, existing_keys, read_key_file, write_key_file};
 
 use super::server::Server;
@@ -15,6 +16,8 @@ pub(super) struct MasterKeys {
     pub(super) ring: Option<KeyRing>,
     /// Key file of the service with its new content, if it lacks keys of the operator's copy.
     pub(super) replacement: Option<(PathBuf, Vec<MasterKey>)>,
+    /// Keys of the present file that the replacement lacks.
+    displaced: Vec<KeyId>,
 }
 
 impl MasterKeys {
@@ -28,6 +31,8 @@ impl MasterKeys {
         let present = read_key_file(&file).unwrap_or_default();
         let mut keys = merged(&present, server.key_copy.as_deref().unwrap_or_default());
         let replacement = (keys != present).then(|| (file, keys.clone()));
+        let gone = present.iter().filter(|key| !keys.contains(key));
+        let displaced = gone.map(MasterKey::id).collect();
         let disks: Vec<_> = directories.iter().map(|path| path.join(DISK)).collect();
         let others = existing_keys(&config, &server.environment, &disks);
         for key in others.ok().flatten().iter().flat_map(KeyRing::keys) {
@@ -36,7 +41,16 @@ impl MasterKeys {
             }
         }
         let ring = (!keys.is_empty()).then(|| KeyRing::new(keys));
-        Self { ring, replacement }
+        Self {
+            ring,
+            replacement,
+            displaced,
+        }
+    }
+
+    /// Whether the replacement would take away the key of a sealed secret.
+    pub(super) fn displace_key_of(&self, sealed: &[u8]) -> bool {
+        sealed_under(sealed).is_some_and(|id| self.displaced.contains(&id))
     }
 
     /// Writes the replacement, if there is one. Returns the new name of the former file. Blocks.

@@ -76,6 +76,9 @@ pub(super) fn obstacle(obstacle: Obstacle, facts: &Facts) -> String {
         Obstacle::LackingKey => {
             "Name your copy of the key with --master-key-file. If there is none anywhere, see --key-is-lost."
         }
+        Obstacle::WrongKeyCopy => {
+            "Leave out --master-key-file. To restore the backup of another store in place of this one, add --point latest."
+        }
         Obstacle::NoBackup => {
             "Mount any disks that are missing. If they are lost, name the backup with --from, and your copy of the \
              master key with --master-key-file."
@@ -102,7 +105,12 @@ fn findings(facts: &Facts) -> Vec<String> {
         StoreContents::UnfinishedRestore => vec!["A restore was interrupted.".to_owned()],
         StoreContents::Store => store_findings(facts),
     };
-    if let Some(key) = &facts.lacking_key {
+    if facts.has_wrong_key_copy {
+        lines.push(
+            "The server has the master key of its present store, and your file has another one."
+                .to_owned(),
+        );
+    } else if let Some(key) = &facts.lacking_key {
         lines.push(format!("The master key {key} is missing."));
     } else if facts.key_target.is_some() {
         lines.push("The server lacks your master key.".to_owned());

@@ -166,6 +166,7 @@ fn backup_is_chosen_only_if_it_loses_less() {
     };
     let restored = |facts: &mut Facts| facts.copies[0].restored_point = Some(5);
     let unfinished = |facts: &mut Facts| facts.contents = StoreContents::UnfinishedRestore;
+    let wrong_copy = |facts: &mut Facts| facts.has_wrong_key_copy = true;
     let lacks_key = |facts: &mut Facts| facts.lacking_key = Some(String::new());
     #[rustfmt::skip]
     let cases = [
@@ -186,6 +187,8 @@ fn backup_is_chosen_only_if_it_loses_less() {
         ("it is restored already", store("i").backed_up_at(5).with(restored), Demanded, Ok(Way::Start)),
         ("another one is restored", store("i").backed_up_at(6).with(restored), Demanded, Ok(Way::RestoreBackup)),
         ("a restore was interrupted", Facts::default().with(unfinished), Demanded, Ok(Way::ContinueRestore)),
+        ("the named key is wrong", store("ii").without_disk_backup().with(wrong_copy), Unnamed, Err(Obstacle::WrongKeyCopy)),
+        ("it is that of the demanded point", store("ii").backed_up_at(5).with(wrong_copy), Demanded, Ok(Way::RestoreBackup)),
         ("the key is missing", store("ii").backed_up_at(5).with(lacks_key), Offered, Err(Obstacle::LackingKey)),
     ];
     for (name, facts, wish, way) in cases {
