@@ -67,6 +67,8 @@ pub(super) enum Obstacle {
     OtherStore,
     /// A restore would fill directories whose disks may only be unmounted.
     Unmounted,
+    /// An unfinished restore would go on in such directories.
+    UnmountedInRestore,
 }
 
 impl Wishes {
@@ -87,6 +89,10 @@ impl Wishes {
 /// Returns the way that loses least.
 pub(super) fn choose(facts: &Facts, wishes: &Wishes) -> Result<Way, Obstacle> {
     if facts.contents == StoreContents::UnfinishedRestore {
+        // --from and --point allow nothing here, because the same command is repeated after a reboot.
+        if !facts.paths(DirectoryState::Missing).is_empty() {
+            return Err(Obstacle::UnmountedInRestore);
+        }
         return Ok(Way::ContinueRestore);
     }
     let backup = facts.backup.found();
@@ -129,7 +135,7 @@ pub(super) fn needs_backup(facts: &Facts, wishes: &Wishes) -> bool {
     !matches!(
         choose(facts, wishes),
         Ok(Way::Start | Way::Salvage(_) | Way::ContinueRestore)
-            | Err(Obstacle::LackingKey | Obstacle::WrongKeyCopy)
+            | Err(Obstacle::LackingKey | Obstacle::WrongKeyCopy | Obstacle::UnmountedInRestore)
     )
 }
 

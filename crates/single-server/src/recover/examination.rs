@@ -72,6 +72,8 @@ impl Examination {
         };
         if restoring::is_under_way(server) {
             this.facts.contents = StoreContents::UnfinishedRestore;
+            this.facts.restore_until_ms = restoring::until_ms(server);
+            this.facts.directories = describe_directories(server, &restoring::directories(server));
         } else if let Some(histories) = find_histories(config)? {
             this.facts.contents = StoreContents::Store;
             let directories = this.choose_history(server, histories, wishes)?;

@@ -13,6 +13,8 @@ pub(super) struct Facts {
     pub(super) contents: StoreContents,
     /// Directories that the server uses or waits for.
     pub(super) directories: Vec<DirectoryFacts>,
+    /// Time of the point of an unfinished restore in milliseconds since 1970, if it is known.
+    pub(super) restore_until_ms: Option<u64>,
     /// Histories in the directories, the one to keep first; empty unless there are several.
     pub(super) histories: Vec<HistorySide>,
     /// Readable copies of the metadata, of the history to keep.

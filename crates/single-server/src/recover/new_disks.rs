@@ -20,7 +20,8 @@ pub(super) fn is_new_disk(path: &Path, all: &[&Path], arguments: &RecoverArgumen
     is_vacant(path) && (is_named || has_own_disk(path, all))
 }
 
-fn is_vacant(path: &Path) -> bool {
+/// Whether a directory is missing, or has no files of a store. Blocks.
+pub(super) fn is_vacant(path: &Path) -> bool {
     let is_harmless = |name: &str| name == "lost+found" || name.contains(ORDER_FILE);
     match fs::read_dir(path) {
         Ok(mut entries) => entries.all(|entry| {

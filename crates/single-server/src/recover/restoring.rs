@@ -17,9 +17,10 @@ use super::dialog::Dialog;
 use super::examination::Examination;
 use super::facts::DirectoryState;
 use super::keys::MasterKeys;
+use super::new_disks::is_vacant;
 use super::place::Place;
 use super::server::Server;
-use crate::directories::is_of_store;
+use crate::directories::{Directory, Presence, is_of_store};
 use crate::restore::{for_restore, into_directories, new_directories};
 
 /// File in each configured directory with the `RestoreOrder`. It counts only beside the marker of a restore.
@@ -32,6 +33,8 @@ struct RestoreOrder {
     place: Place,
     /// Number of the point; `None` for a restore that `cairn restore` has begun.
     point: Option<u64>,
+    /// Time of that point in milliseconds since 1970.
+    until_ms: Option<u64>,
     /// Directories that were added to the former store, and that the settings do not name.
     added: Vec<PathBuf>,
     /// Name of the folder for the former store.
@@ -43,6 +46,34 @@ pub(super) fn is_under_way(server: &Server<'_>) -> bool {
     let mut directories = new_directories(&server.config);
     directories.data.extend(RestoreOrder::read(server).added);
     directories.are_unfinished()
+}
+
+/// Returns the time of the point that a continued restore uses, if it is known. Blocks.
+pub(super) fn until_ms(server: &Server<'_>) -> Option<u64> {
+    let order = RestoreOrder::read(server);
+    let point = order.point?;
+    let until_ms = order.until_ms?;
+    let is_same = |name: &str| {
+        name == "latest" || name == point.to_string() || name == Time(until_ms).to_string()
+    };
+    let typed = server.arguments.point.as_deref();
+    typed.is_none_or(is_same).then_some(until_ms)
+}
+
+/// Returns the directories of the restore that is under way. Those without any of its files are missing. Blocks.
+pub(super) fn directories(server: &Server<'_>) -> Vec<Directory> {
+    let added = RestoreOrder::read(server).added;
+    let describe = |path: &PathBuf| Directory {
+        path: path.clone(),
+        presence: if is_vacant(path) && !path.join(ORDER_FILE).exists() {
+            Presence::Missing
+        } else {
+            Presence::Present
+        },
+        ..Directory::default()
+    };
+    let all = server.configured_directories().chain(&added);
+    all.map(describe).collect()
 }
 
 /// Begins or continues the restore. Returns the folders with the former store. Blocks.
@@ -90,6 +121,7 @@ impl RestoreOrder {
         Some(Self {
             place: examination.place.clone(),
             point: Some(facts.backup.found()?.point.number),
+            until_ms: facts.backup.found().map(|backup| backup.point.time_ms),
             added: usable
                 .map(|one| one.path.clone())
                 .filter(is_added)

@@ -20,7 +20,7 @@ const KEEP_OLD_COPIES: &str =
 pub(super) fn proposal(way: &Way, facts: &Facts, wishes: &Wishes, is_service: bool) -> Proposal {
     let mut proposal = match way {
         Way::RestoreBackup => restore_backup(facts),
-        Way::ContinueRestore => Proposal::new("continue-restore", "Go on with the restore."),
+        Way::ContinueRestore => continue_restore(facts),
         _ => on_disks(way, facts, wishes),
     };
     proposal.findings = findings(facts);
@@ -90,6 +90,10 @@ pub(super) fn obstacle(obstacle: Obstacle, facts: &Facts) -> String {
         Obstacle::OtherStore => {
             "That backup is of another store. Correct --from, or add --point to restore it in place of this one."
         }
+        Obstacle::UnmountedInRestore => {
+            "The missing disks may only be unmounted. Mount them. To go on with an empty directory that has no disk of \
+             its own, add --new-disk DIR."
+        }
         Obstacle::Unmounted => {
             "The missing disks may only be unmounted. Mount them, or new ones in their place. To restore the backup \
              into the directories as they are, add --point latest."
@@ -105,6 +109,11 @@ fn findings(facts: &Facts) -> Vec<String> {
         StoreContents::UnfinishedRestore => vec!["A restore was interrupted.".to_owned()],
         StoreContents::Store => store_findings(facts),
     };
+    if facts.contents == StoreContents::UnfinishedRestore {
+        for path in facts.paths(DirectoryState::Missing) {
+            lines.push(format!("{} is missing.", path.display()));
+        }
+    }
     if facts.has_wrong_key_copy {
         lines.push(
             "The server has the master key of its present store, and your file has another one."
@@ -296,6 +305,16 @@ fn rebuild(way: &'static str, step: &str, state: Option<&MetadataState>) -> Prop
             .losses
             .extend(state.losses.iter().map(|loss| format!("Also, {loss}.")));
     }
+    proposal
+}
+
+fn continue_restore(facts: &Facts) -> Proposal {
+    let mut proposal = Proposal::new("continue-restore", "Go on with the restore.");
+    if let Some(until_ms) = facts.restore_until_ms {
+        return proposal.going_back_to(until_ms);
+    }
+    let loss = "Any changes after the time of the backup.";
+    proposal.losses.push(loss.to_owned());
     proposal
 }
 

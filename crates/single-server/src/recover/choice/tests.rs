@@ -187,6 +187,8 @@ fn backup_is_chosen_only_if_it_loses_less() {
         ("it is restored already", store("i").backed_up_at(5).with(restored), Demanded, Ok(Way::Start)),
         ("another one is restored", store("i").backed_up_at(6).with(restored), Demanded, Ok(Way::RestoreBackup)),
         ("a restore was interrupted", Facts::default().with(unfinished), Demanded, Ok(Way::ContinueRestore)),
+        ("a disk is away since", store("--").with(unfinished).with_last_directory(Missing), Demanded, Err(Obstacle::UnmountedInRestore)),
+        ("a disk was added since", store("--").with(unfinished).with_last_directory(NewDisk), Unnamed, Ok(Way::ContinueRestore)),
         ("the named key is wrong", store("ii").without_disk_backup().with(wrong_copy), Unnamed, Err(Obstacle::WrongKeyCopy)),
         ("it is that of the demanded point", store("ii").backed_up_at(5).with(wrong_copy), Demanded, Ok(Way::RestoreBackup)),
         ("the key is missing", store("ii").backed_up_at(5).with(lacks_key), Offered, Err(Obstacle::LackingKey)),
