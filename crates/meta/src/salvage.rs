@@ -101,6 +101,15 @@ impl Salvage {
         Ok(salvage)
     }
 
+    /// Whether an interrupted `install` has left the node in `dir` without a label. Blocks.
+    ///
+    /// # Errors
+    /// When the directory cannot be read.
+    pub fn is_half_installed(dir: &Path) -> io::Result<bool> {
+        let has_begun = dir.join(DRAFT).join(INSTALLING_FILE).try_exists()?;
+        Ok(has_begun && !dir.join(label::FILE).try_exists()?)
+    }
+
     /// Locks the node in `dir`, if there is one, and creates an empty draft. Blocks.
     pub(crate) fn empty(dir: &Path) -> io::Result<Self> {
         let lock = damage::lock(dir)?;
@@ -255,7 +264,7 @@ impl Drop for Scratch {
 /// draft may be all that is left of the newest changes. Blocks.
 fn complete_installation(dir: &Path) -> io::Result<()> {
     let draft = dir.join(DRAFT);
-    if !draft.join(INSTALLING_FILE).try_exists()? || dir.join(label::FILE).try_exists()? {
+    if !Salvage::is_half_installed(dir)? {
         return Ok(());
     }
     if draft.join("db").try_exists()? && dir.join("db").try_exists()? {

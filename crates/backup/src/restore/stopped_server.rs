@@ -15,7 +15,7 @@ use cairn_storage::{OfflineDisk, identify, label};
 use cairn_types::id::ClusterId;
 use futures::future::LocalBoxFuture;
 
-use super::{MetadataDraft, ReadableCopies, disks, new_target, unchanged};
+use super::{DraftPreview, MetadataDraft, ReadableCopies, disks, new_target, unchanged};
 use crate::places::disks::FoundDisks;
 
 /// Directories of a `cairn serve` that does not run.
@@ -125,6 +125,29 @@ impl StoppedServer {
             let target = new_target(&self.meta, String::new(), String::new());
             let advice = "name all directories of the server";
             disks::build(self.scan(keys).await?, &target, cluster, advice).await
+        })
+    }
+
+    /// Describes the result of `draft`, and leaves nothing of it behind.
+    ///
+    /// # Errors
+    /// As `prepare`.
+    pub fn preview(
+        &self,
+        keys: KeyRing,
+        cluster: Option<ClusterId>,
+    ) -> LocalBoxFuture<'_, Result<DraftPreview>> {
+        Box::pin(async move {
+            let had_folder = self.meta.exists();
+            let preview = self
+                .draft(keys, cluster)
+                .await
+                .map(MetadataDraft::into_preview);
+            if !had_folder {
+                // Fails if the draft has ended before it created the folder.
+                let _ = fs::remove_dir(&self.meta);
+            }
+            preview
         })
     }
 

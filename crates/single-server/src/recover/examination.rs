@@ -1,4 +1,5 @@
-//! Collects the facts about a stopped server. Leaves no change behind. All functions block.
+//! Collects the facts about a stopped server. Its only change is to complete an interrupted installation of
+//! metadata, which a dry run refuses. All functions block.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -8,7 +9,7 @@ use cairn_backup::restore::{StoppedServer, are_enough_disks};
 use cairn_census::restore::{PLAN_RECORD, RestorePlan};
 use cairn_cli::operator::block_on;
 use cairn_crypto::{KeyRing, MasterKey};
-use cairn_meta::ReplicaSurvey;
+use cairn_meta::{ReplicaSurvey, Salvage};
 use cairn_runtime::error_chain;
 use cairn_types::id::{ClusterId, DiskId};
 
@@ -148,6 +149,9 @@ impl Examination {
             server,
             &[server.config.data_directories(), &self.present].concat(),
         );
+        if server.arguments.dry_run {
+            check_installed(&self.present)?;
+        }
         self.read_copies(&disks)?;
         let voters = self.facts.intact_voters();
         let running: BTreeSet<_> = voters.iter().map(|copy| copy.node).collect();
@@ -203,17 +207,14 @@ impl Examination {
             self.facts.lacking_key = Some(key.to_string());
             return Ok(());
         }
-        self.facts.on_disks = match block_on(stopped.draft(ring, self.cluster))? {
-            Ok(draft) => {
-                let preview = draft.into_preview();
-                Lookup::Found(MetadataState {
-                    has_enough_disks: are_enough_disks(&preview.topology, disks),
-                    until_ms: preview.until_ms,
-                    last_indexes: preview.last_indexes,
-                    losses: preview.losses,
-                    newer_blobs: preview.newer_blobs,
-                })
-            }
+        self.facts.on_disks = match block_on(stopped.preview(ring, self.cluster))? {
+            Ok(preview) => Lookup::Found(MetadataState {
+                has_enough_disks: are_enough_disks(&preview.topology, disks),
+                until_ms: preview.until_ms,
+                last_indexes: preview.last_indexes,
+                losses: preview.losses,
+                newer_blobs: preview.newer_blobs,
+            }),
             Err(error) => {
                 let reason = format!("{error:#}");
                 check_machine(&reason, "the backup of the metadata on the disks")?;
@@ -309,6 +310,19 @@ fn describe_copy(
 fn record<'a>(survey: &'a ReplicaSurvey, name: &str) -> Option<&'a [u8]> {
     let found = survey.records.iter().find(|record| record.name == name)?;
     Some(&found.value)
+}
+
+/// Fails if reading a copy of the metadata would first move its files.
+fn check_installed(directories: &[PathBuf]) -> Result<()> {
+    for directory in directories {
+        ensure!(
+            !Salvage::is_half_installed(&directory.join("meta")).unwrap_or(false),
+            "nothing was changed. A rebuild of the metadata in {} was interrupted, and a dry run cannot examine it. \
+             Without --dry-run, this command first moves the rest of the rebuilt files into place",
+            directory.display()
+        );
+    }
+    Ok(())
 }
 
 /// Fails if a copy could not be read for a reason other than its damage, so that no intact copy is given up.
