@@ -197,6 +197,7 @@ impl Roles {
             let collector_off = MaintenanceMutation::SetControl(Control::CollectorOff(true));
             clients.meta.maintain(collector_off).await?;
             clients.topology.refresh().await?;
+            self.supervisor.directories.roster.must_stop_collector = false;
         }
         if let Some(due) = self.supervisor.directories.roster.due_history {
             let cause = match due {

@@ -188,10 +188,23 @@ impl Directories {
         self.cluster.is_none() && !self.has_disks
     }
 
-    /// Whether this start is that of `cairn recover`, and gives up changes or goes on with an interrupted one that did.
+    /// Records that this start gives up changes for `cairn recover`. Must precede `prepare`, after which nothing shows
+    /// the other history any more. Blocks.
+    pub(crate) fn record_giving_up(&mut self) {
+        self.roster.must_stop_collector = true;
+        for directory in self.of_own_history() {
+            if let Some(mut stored) = Roster::read(&directory.path) {
+                stored.must_stop_collector = true;
+                // A directory that fails gets it with the next roster.
+                let _ = stored.write(&directory.path);
+            }
+        }
+    }
+
+    /// Whether this start gives up changes for `cairn recover`, or follows an interrupted one that did.
     pub(crate) fn recovery_gives_up_changes(&self) -> bool {
         let is_due = self.roster.due_history == Some(NewHistory::AcceptedOutdated);
-        self.is_for_recovery && (self.accepts_outdated || is_due)
+        self.roster.must_stop_collector || (self.is_for_recovery && is_due)
     }
 
     /// Returns the present directories, except for those whose history an operator has given up. Blocks.

@@ -20,7 +20,6 @@ mod setup;
 mod small_machine;
 
 use std::io::{self, IsTerminal};
-use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -228,7 +227,11 @@ async fn restore_unless_stopped(
 
 /// Prepares the directories, with the choices of the command line.
 fn planned_directories(plan: &Plan) -> Result<Directories> {
-    let mut directories = prepare_directories(&plan.config, plan.kept_history.as_deref())?;
+    let mut found = Directories::discover_keeping(&plan.config, plan.kept_history.as_deref())?;
+    if plan.is_for_recovery && plan.accepts_outdated {
+        found.record_giving_up();
+    }
+    let mut directories = prepare_directories(&plan.config, found)?;
     directories.memory = plan.memory.clone();
     directories.accepts_outdated = plan.accepts_outdated;
     directories.is_for_recovery = plan.is_for_recovery;
@@ -236,8 +239,7 @@ fn planned_directories(plan: &Plan) -> Result<Directories> {
 }
 
 /// Prepares the directories, and checks the region if they contain no cluster yet.
-fn prepare_directories(config: &Config, kept_history: Option<&Path>) -> Result<Directories> {
-    let directories = Directories::discover_keeping(config, kept_history)?;
+fn prepare_directories(config: &Config, directories: Directories) -> Result<Directories> {
     check_complete(directories.responsive().map(|one| one.path.as_path()))?;
     let directories = directories.prepare()?;
     if directories.are_new() {
@@ -399,7 +401,8 @@ mod tests {
             let empty = Directories::discover(&config).unwrap().prepare().unwrap();
             start_and_stop(&unchecked, empty).await;
 
-            start_and_stop(&config, prepare_directories(&config, None).unwrap()).await;
+            let found = Directories::discover(&config).unwrap();
+            start_and_stop(&config, prepare_directories(&config, found).unwrap()).await;
         }
     }
 }

@@ -45,6 +45,9 @@ pub(crate) struct Roster {
     pub(crate) given_up_eras: BTreeSet<u64>,
     /// Reason for a new history that the metadata does not record yet.
     pub(crate) due_history: Option<NewHistory>,
+    /// Whether a recovery has given up changes, and has yet to switch the collector off.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) must_stop_collector: bool,
     /// Whether the last revision is that of a stop, so that the directories have had no changes since.
     pub(crate) is_stopped: bool,
     /// Inode by which the state directory differs from its copies. Only the witness has it.
