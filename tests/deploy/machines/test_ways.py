@@ -37,6 +37,23 @@ class Ways(unittest.TestCase):
         }.items():
             self.assertEqual(call("choose_way", *facts.split()), way, facts)
 
+    def test_cluster_is_down_only_if_all_nodes_keep_saying_so(self) -> None:
+        for works, judgment in {
+            "[ $1 = b ]": "works b",
+            "((pauses > 30))": "works a",
+            "false": "down a",
+        }.items():
+            script = f"""
+                . {WAYS.with_name("recover.sh")}
+                metas=(a b) pauses=0
+                machines_with() {{ echo a; }}
+                sleep() {{ pauses=$((pauses + 1)) SECONDS=$((SECONDS + 1)); }}
+                read_status() {{ if {works}; then echo '{{}}'; fi; }}
+                judge_cluster >/dev/null
+                echo "$cluster $contact"
+            """
+            self.assertEqual(call("eval", script), judgment, works)
+
     def test_source_is_judged_by_its_dry_run(self) -> None:
         for output, judgment in {
             DRY_RUN: "whole 2027-01-02T07:49:30Z",

@@ -15,6 +15,7 @@ recover() {
     [[ $# -ge 1 && $1 != -* ]] || wrong_usage
     local directory=$1 from='' point='' secret_file='' bucket=() flags=() machines=() metas=() problems=()
     local stage=none source='' target='' until='' number=- typed=- way='' ending=null code=0
+    local cluster='' contact=''
     local -A facts=()
     shift
     read_recover_arguments "$@"
@@ -27,7 +28,8 @@ recover() {
         return
     fi
     read_plan
-    way=$(choose_way "$(cluster_state)" "$stage" "$(backup_wish)" "$(roles_state)" "$(metadata_state)" "$(data_state)")
+    judge_cluster
+    way=$(choose_way "$cluster" "$stage" "$(backup_wish)" "$(roles_state)" "$(metadata_state)" "$(data_state)")
     if [ "$way" = ending ]; then check_plan_is_done; fi
     if [ "$way" = start ]; then start_stopped_roles; fi
     if [ "$way" = compare ]; then compare_sources; fi
@@ -154,12 +156,40 @@ data_state() {
 }
 
 read_status() {
-    on "${metas[0]}" status </dev/null 2>/dev/null || true
+    on "$1" status </dev/null 2>/dev/null || true
 }
 
+# Sets `cluster` to the state that the first metadata node with a leader reports, and `contact` to that node. Fails if
+# the cluster is down for all of them.
+ask_metadata_nodes() {
+    for contact in "${metas[@]}"; do
+        cluster=$(cluster_state "$contact")
+        [ "$cluster" = down ] || return 0
+    done
+    contact=${metas[0]}
+    return 1
+}
+
+# Repeats `ask_metadata_nodes` for long enough to outlast an election or a start.
+wait_for_leaders() {
+    local deadline=$((SECONDS + leader_wait_seconds))
+    until ask_metadata_nodes; do
+        [ "$SECONDS" -lt "$deadline" ] || return 1
+        sleep 1
+    done
+}
+
+# Sets `cluster` and `contact`. A passing failure must not count as down, because that leads to a rebuild.
+judge_cluster() {
+    if ask_metadata_nodes || [ -z "$(machines_with runs_meta)" ]; then return 0; fi
+    echo "No metadata node reports a working cluster. Waiting for up to $leader_wait_seconds seconds."
+    wait_for_leaders || true
+}
+
+# Prints the state of the cluster according to one machine.
 cluster_state() {
     local status
-    status=$(read_status)
+    status=$(read_status "$1")
     if [[ $status != '{'* || $status == *'"kind": "no-leader"'* ]]; then
         echo down
     elif [[ $status == *'"disks": []'* && $status != *'"kind": "restoring"'* && $(data_state) == some ]]; then
@@ -293,15 +323,12 @@ offer_disks() {
 
 # Starts all roles. Succeeds once the cluster has its leaders, and has had time to reach its nodes.
 start_cluster() {
-    local deadline=$((SECONDS + leader_wait_seconds))
+    local deadline
     echo "Starting the cluster."
     on_all start_enabled_roles meta storage gateway
-    until [ "$(cluster_state)" != down ]; do
-        [ "$SECONDS" -lt "$deadline" ] || return 1
-        sleep 1
-    done
+    wait_for_leaders || return 1
     deadline=$((SECONDS + leader_wait_seconds))
-    while grep -qE '"kind": "(not-voter|(meta|storage)-node-unreachable)"' <<<"$(read_status)"; do
+    while grep -qE '"kind": "(not-voter|(meta|storage)-node-unreachable)"' <<<"$(read_status "$contact")"; do
         [ "$SECONDS" -lt "$deadline" ] || break
         sleep 1
     done
@@ -352,7 +379,7 @@ restore_only_metadata() {
 # Runs `cairn recover` on a machine, which waits for the objects, checks them, and shows what the real store would do.
 run_ending() {
     code=0
-    ending=$(on "${metas[0]}" end_recovery --json "$@" </dev/null 2>&4) || code=$?
+    ending=$(on "$contact" end_recovery --json "$@" </dev/null 2>&4) || code=$?
     [[ $code -eq 0 || $code -eq 2 ]] || fail "the cluster runs, but the recovery has not ended. Repeat the command"
 }
 

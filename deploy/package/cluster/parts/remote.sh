@@ -314,6 +314,10 @@ describe_store() {
         echo 'has_metadata yes'
     fi
     if grep -q '^\[backup\]' <<<"$(own_meta_settings)"; then echo 'names_backup yes'; fi
+    case $(systemctl is-active cairn-meta || true) in
+    inactive | failed) ;;
+    *) echo 'runs_meta yes' ;;
+    esac
 }
 
 as_cairn() {
