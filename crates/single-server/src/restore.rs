@@ -52,14 +52,28 @@ pub fn run(
     let runtime = config.node.runtime().context("start the runtime")?;
     let restored = runtime.block_on(Box::pin(async {
         if arguments.list {
-            restore::print_list(&points::list(&source.store, &source.keys).await?);
-            return Ok(());
+            return list(&source).await;
         }
         let missing = into_directories(&config, &[], &secrets, &source, Tasks::new()).await?;
         source.show_steps_for_server(missing)
     }));
     runtime.shutdown_timeout(shutdown::EXIT_TIMEOUT);
     restored
+}
+
+/// Prints the points. If they are of several histories, a note names the latest one, unless that is not clear.
+/// `cairn-cluster recover` reads that note.
+async fn list(source: &RestoreSource) -> Result<()> {
+    let listing = points::list(&source.store, &source.keys).await?;
+    restore::print_list(&listing);
+    let has_histories = listing.lines.iter().any(|line| line.contains("[history "));
+    if has_histories
+        && source.point.is_none()
+        && let Ok(point) = source.preview().await
+    {
+        cairn_cli::operator::report_line(&format!("The latest backup is {}.", point.number));
+    }
+    Ok(())
 }
 
 /// Restores `backup.restore_point` if the server would otherwise create a new store, or continues that restore. Its

@@ -72,6 +72,10 @@ class Ways(unittest.TestCase):
         ):
             self.assertEqual(call("best_source", text=f"\n{other}\n\n{best}\n"), best)
 
+    def test_latest_of_several_histories_comes_from_the_note(self) -> None:
+        self.assertEqual(call("latest_point", text=f"{SECOND}\nThe latest backup is 1000.\n"), "1000")
+        self.assertEqual(call("latest_point", text=f"{SECOND}\n"), "")
+
     def test_point_is_never_guessed(self) -> None:
         plain = f"{FIRST}\n{SECOND}\n"
         forked = f"{FIRST}  [history 1]\n{SECOND}  [history 2]\n"
@@ -82,7 +86,9 @@ class Ways(unittest.TestCase):
             (plain, "2027-01-01T00:00:00Z", FIRST),
             (plain, "3000", ""),
             (forked, "", ""),
-            (forked, "latest", f"{SECOND}  [history 2]"),
+            (plain, "latest", SECOND),
+            (forked, "latest", ""),
+            (forked, "2000", f"{SECOND}  [history 2]"),
             (forked.replace("7d", "8e", 1), "latest", ""),
             (damaged, "", ""),
         ):

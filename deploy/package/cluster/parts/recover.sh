@@ -279,7 +279,7 @@ propose_metadata() {
 }
 
 propose_backup() {
-    local machine backups contents
+    local machine backups contents name=$point
     [ "$(backup_wish)" != none ] ||
         fail "mount any disks that are missing. If they are lost, only a backup helps: name it with --from, or" \
             "add --point latest for that in the settings"
@@ -291,7 +291,11 @@ propose_backup() {
     done
     stop_at_problems
     backups=$(list_backups) || fail "only a backup helps. Name it with --from, and for a bucket see --help"
-    read -r number until _ _ contents < <(select_point "$point" <<<"$backups") ||
+    if [[ $point == latest && $backups == *'[history '* ]]; then
+        # The lines of the list do not show whether a history continues another or has forked.
+        name=$(list_backups 2>&1 | latest_point) || name=''
+    fi
+    read -r number until _ _ contents < <(select_point "$name" <<<"$backups") ||
         fail "choose a readable backup with --point, by its number or its time:"$'\n'"$backups"
     source=everything target=${metas[0]} typed=${point:--}
     propose "The cluster needs its backup. The one of $until has $contents." \

@@ -45,16 +45,17 @@ lacks_disks() {
     grep -qE 'found no disk|needs [0-9]+ of its disks|may hide newer changes'
 }
 
-# Reads the list of backups, and prints the line of the point that the argument names. Without an argument, that is the
-# newest, unless the list has several histories. `latest` is the newest, unless the list has several stores. Prints
-# nothing if there is no such point, or it cannot be read.
+# Reads the notes of the list of backups, and prints the number of the latest point, if the histories leave no doubt.
+latest_point() {
+    sed -n 's/^The latest backup is \([0-9]*\)\.$/\1/p'
+}
+
+# Reads the list of backups, and prints the line of the point that the argument names. For `latest` or no name, that is
+# the newest, unless the list has several histories. Prints nothing if there is no such point, or it cannot be read.
 select_point() {
     awk -v name="$1" '
+        BEGIN { is_newest = name == "" || name == "latest" }
         /\[history [0-9]+\]$/ { has_histories = 1 }
-        !($4 in stores) { stores[$4] = 1; store_count++ }
-        name == "" || name == "latest" || $1 == name || $2 == name { line = $0; size = $5 }
-        END {
-            is_unclear = (name == "" && has_histories) || (name == "latest" && store_count > 1)
-            if (size ~ /^[0-9]/ && !is_unclear) print line
-        }'
+        is_newest || $1 == name || $2 == name { line = $0; size = $5 }
+        END { if (size ~ /^[0-9]/ && !(is_newest && has_histories)) print line }'
 }
