@@ -37,6 +37,23 @@ class Ways(unittest.TestCase):
         }.items():
             self.assertEqual(call("choose_way", *facts.split()), way, facts)
 
+    def test_cluster_is_down_only_if_all_nodes_keep_saying_so(self) -> None:
+        for works, judgment in {
+            "[ $1 = b ]": "works b",
+            "((pauses > 30))": "works a",
+            "false": "down a",
+        }.items():
+            script = f"""
+                . {WAYS.with_name("recover.sh")}
+                metas=(a b) pauses=0
+                machines_with() {{ echo a; }}
+                sleep() {{ pauses=$((pauses + 1)) SECONDS=$((SECONDS + 1)); }}
+                read_status() {{ if {works}; then echo '{{}}'; fi; }}
+                judge_cluster >/dev/null
+                echo "$cluster $contact"
+            """
+            self.assertEqual(call("eval", script), judgment, works)
+
     def test_source_is_judged_by_its_dry_run(self) -> None:
         for output, judgment in {
             DRY_RUN: "whole 2027-01-02T07:49:30Z",
@@ -55,6 +72,10 @@ class Ways(unittest.TestCase):
         ):
             self.assertEqual(call("best_source", text=f"\n{other}\n\n{best}\n"), best)
 
+    def test_latest_of_several_histories_comes_from_the_note(self) -> None:
+        self.assertEqual(call("latest_point", text=f"{SECOND}\nThe latest backup is 1000.\n"), "1000")
+        self.assertEqual(call("latest_point", text=f"{SECOND}\n"), "")
+
     def test_point_is_never_guessed(self) -> None:
         plain = f"{FIRST}\n{SECOND}\n"
         forked = f"{FIRST}  [history 1]\n{SECOND}  [history 2]\n"
@@ -65,7 +86,9 @@ class Ways(unittest.TestCase):
             (plain, "2027-01-01T00:00:00Z", FIRST),
             (plain, "3000", ""),
             (forked, "", ""),
-            (forked, "latest", f"{SECOND}  [history 2]"),
+            (plain, "latest", SECOND),
+            (forked, "latest", ""),
+            (forked, "2000", f"{SECOND}  [history 2]"),
             (forked.replace("7d", "8e", 1), "latest", ""),
             (damaged, "", ""),
         ):

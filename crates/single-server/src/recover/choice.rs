@@ -57,6 +57,8 @@ pub(super) enum Way {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Obstacle {
     LackingKey,
+    /// The service has the key of its store, and the operator has named another one.
+    WrongKeyCopy,
     /// Only a backup would help, and none was found.
     NoBackup,
     /// The metadata is there, but the objects lack disks, and no backup was found.
@@ -65,6 +67,8 @@ pub(super) enum Obstacle {
     OtherStore,
     /// A restore would fill directories whose disks may only be unmounted.
     Unmounted,
+    /// An unfinished restore would go on in such directories.
+    UnmountedInRestore,
 }
 
 impl Wishes {
@@ -85,6 +89,10 @@ impl Wishes {
 /// Returns the way that loses least.
 pub(super) fn choose(facts: &Facts, wishes: &Wishes) -> Result<Way, Obstacle> {
     if facts.contents == StoreContents::UnfinishedRestore {
+        // --from and --point allow nothing here, because the same command is repeated after a reboot.
+        if !facts.paths(DirectoryState::Missing).is_empty() {
+            return Err(Obstacle::UnmountedInRestore);
+        }
         return Ok(Way::ContinueRestore);
     }
     let backup = facts.backup.found();
@@ -95,6 +103,9 @@ pub(super) fn choose(facts: &Facts, wishes: &Wishes) -> Result<Way, Obstacle> {
         if !voters.any(|copy| copy.restored_point == Some(number)) {
             return Ok(Way::RestoreBackup);
         }
+    }
+    if facts.has_wrong_key_copy {
+        return Err(Obstacle::WrongKeyCopy);
     }
     if facts.lacking_key.is_some() && !wishes.is_key_lost {
         return Err(Obstacle::LackingKey);
@@ -123,7 +134,8 @@ pub(super) fn choose(facts: &Facts, wishes: &Wishes) -> Result<Way, Obstacle> {
 pub(super) fn needs_backup(facts: &Facts, wishes: &Wishes) -> bool {
     !matches!(
         choose(facts, wishes),
-        Ok(Way::Start | Way::Salvage(_) | Way::ContinueRestore) | Err(Obstacle::LackingKey)
+        Ok(Way::Start | Way::Salvage(_) | Way::ContinueRestore)
+            | Err(Obstacle::LackingKey | Obstacle::WrongKeyCopy | Obstacle::UnmountedInRestore)
     )
 }
 

@@ -13,6 +13,8 @@ pub(super) struct Facts {
     pub(super) contents: StoreContents,
     /// Directories that the server uses or waits for.
     pub(super) directories: Vec<DirectoryFacts>,
+    /// Time of the point of an unfinished restore in milliseconds since 1970, if it is known.
+    pub(super) restore_until_ms: Option<u64>,
     /// Histories in the directories, the one to keep first; empty unless there are several.
     pub(super) histories: Vec<HistorySide>,
     /// Readable copies of the metadata, of the history to keep.
@@ -25,6 +27,8 @@ pub(super) struct Facts {
     pub(super) refusal: Option<String>,
     /// Id of a master key that the store needs, and that is not available.
     pub(super) lacking_key: Option<String>,
+    /// Whether the operator's copy of the master key would take the place of a key that the store uses.
+    pub(super) has_wrong_key_copy: bool,
     /// File to which the operator's copy of the master key has to be written.
     pub(super) key_target: Option<PathBuf>,
     /// Backup of the metadata on the disks.
