@@ -58,7 +58,10 @@ def check_options(store: Store) -> Iterator[str]:
     for door, request in doors.items():
         if request(unique("--help")).reply().status >= 400:
             yield f"{door} refuses a name that begins with a hyphen"
-    keys = Keys("--help", secret["secretKey"])
+    for new in ("--help", "-help"):
+        if doors["MinIO's key"](new).reply().status < 400:
+            yield f"a user can choose the key {new}, whose deletion would only print the help"
+    keys = Keys("--json", secret["secretKey"])
     doors["MinIO's key"](keys.access).send()
     store.client(keys).call("sts:GetCallerIdentity")
     store.admin("access-key", "delete", "--", keys.access)
