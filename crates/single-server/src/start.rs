@@ -232,7 +232,7 @@ fn planned_directories(plan: &Plan) -> Result<Directories> {
         found.record_giving_up();
     }
     let mut directories = prepare_directories(&plan.config, found)?;
-    directories.memory = plan.memory.clone();
+    directories.memory.clone_from(&plan.memory);
     directories.accepts_outdated = plan.accepts_outdated;
     directories.is_for_recovery = plan.is_for_recovery;
     Ok(directories)
