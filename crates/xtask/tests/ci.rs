@@ -64,7 +64,7 @@ const CASES: &[Case] = &[
         group: "rest",
         skipped: "a\tno mounts\na\tno namespaces\nb\tno mounts\n",
         browser: ("test result: 5 passed; 0 failed; 1 skipped;", 0),
-        last_line: "47 passed, 0 failed, 3 skipped",
+        last_line: "48 passed, 0 failed, 3 skipped",
         ..SUCCESS
     },
     Case {
@@ -103,7 +103,7 @@ const CASES: &[Case] = &[
         name: "a test of the console fails",
         group: "rest",
         browser: ("test result: 5 passed; 1 failed; 0 skipped;", 1),
-        last_line: "49 passed, 1 failed, 0 skipped",
+        last_line: "50 passed, 1 failed, 0 skipped",
         succeeds: false,
         ..SUCCESS
     },
@@ -111,7 +111,7 @@ const CASES: &[Case] = &[
         name: "the tests of the console do not start",
         group: "rest",
         browser: ("", 2),
-        last_line: "42 passed, 3 failed, 0 skipped",
+        last_line: "43 passed, 3 failed, 0 skipped",
         ..FAILURE
     },
 ];

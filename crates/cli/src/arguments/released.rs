@@ -145,6 +145,12 @@ mod tests {
         line.split(' ').map(OsString::from).collect()
     }
 
+    /// Makes the help show the options that have left it, but still work.
+    fn with_hidden_options(command: clap::Command) -> clap::Command {
+        let command = command.mut_args(|option| option.hide(false));
+        command.mut_subcommands(with_hidden_options)
+    }
+
     fn translated(line: &str) -> String {
         let words = translate(words(line));
         words.join(OsStr::new(" ")).into_string().unwrap()
@@ -173,7 +179,7 @@ mod tests {
                 recorded.insert((line.clone(), flags.as_str().unwrap().to_owned()));
             }
         }
-        let mut cairn = Arguments::command();
+        let mut cairn = with_hidden_options(Arguments::command());
         for (line, flags) in recorded {
             let words = translate(words(&format!("{line} --help")));
             let help = cairn.try_get_matches_from_mut(words).unwrap_err();

@@ -21,7 +21,7 @@ use crate::text::Table;
 
 #[derive(Debug, Clone, Copy, Subcommand)]
 pub(crate) enum ScrubCommand {
-    /// Show the progress on each disk, copy of the metadata and cold tier (the default).
+    /// Show the progress on disks, metadata and cold tiers (the default).
     ///
     /// Exits with 2 if damage is not repaired yet, if a disk that had damage is not verified yet, or if something
     /// is unreachable.

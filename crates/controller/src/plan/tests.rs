@@ -143,7 +143,7 @@ fn invalid(spec: Value) -> Value {
     with(
         spec,
         "secret",
-        json!({"names": {"accessKey": "K", "secretKey": "K"}}),
+        json!({"names": {"endpoint": "K", "region": "K"}}),
     )
 }
 

@@ -163,11 +163,9 @@ impl UsageTable {
         values: Labels<'_>,
         call: impl Fn(&Metrics, &str, &[(&str, &str)]) -> T,
     ) -> [T; 5] {
-        // The id of an owner can contain a backslash, which the encoder of metrics does not escape.
-        let values = values.map(|value| value.replace('\\', "\\\\"));
         SERIES.map(|(suffix, class)| {
             let names = self.kind.label_names().iter().copied();
-            let mut labels: Vec<_> = names.zip(values.iter().map(String::as_str)).collect();
+            let mut labels: Vec<_> = names.zip(values).collect();
             labels.extend(class.map(|class| ("class", class)));
             let name = format!("cairn_{}_{suffix}", self.kind.name());
             call(&self.metrics, &name, &labels)

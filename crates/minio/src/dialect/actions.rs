@@ -42,7 +42,8 @@ const READ_SETTINGS: &str = "\
 /// Settings of buckets that MinIO lacks, some of which open a bucket as its policy can.
 const CHANGE_SETTINGS: &str = "\
     s3:PutAccelerateConfiguration s3:PutBucketLogging s3:PutBucketOwnershipControls \
-    s3:PutBucketPublicAccessBlock s3:PutBucketRequestPayment s3:PutBucketWebsite s3:DeleteBucketWebsite";
+    s3:PutBucketPublicAccessBlock s3:PutBucketRequestPayment s3:PutBucketWebsite s3:DeleteBucketWebsite \
+    s3:PutMetricsConfiguration";
 
 /// Actions of MinIO, each with the actions of Cairn that it includes, and those that only its denial includes.
 const INCLUDED: [(&str, &str, &str); 12] = [
