@@ -13,6 +13,7 @@ use cairn_s3::xml::encryption::parse_encryption;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;
 use cairn_s3::xml::public_access_block::parse_public_access_block;
 use cairn_types::account::CanonicalId;
+use cairn_types::archive::Archive;
 use cairn_types::id::{Order, VersionId};
 use cairn_types::lock::{LegalHold, ObjectLock};
 use cairn_types::name::ObjectKey;
@@ -150,7 +151,7 @@ impl Destination {
     pub(super) fn metadata(&self, saved: &ObjectVersion) -> ObjectMetadata {
         let mut headers = saved.headers.clone();
         headers.encryption = None;
-        if saved.archive.is_some() {
+        if saved.archive.as_deref().is_some_and(Archive::is_restored) {
             // The copy of a retrieved version must stay readable.
             headers.storage_class = StorageClass::Standard;
         }

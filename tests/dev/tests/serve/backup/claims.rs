@@ -63,15 +63,20 @@ fn retry_does_not_send_the_beginning_of_a_lost_object_again() {
     }
 
     let server = Server::start(&options);
-    let place = scratch.path().join("backup");
-    let stored_len = || files(&place).iter().map(len_of).sum::<u64>();
+    let sent_len = || {
+        let labels = [("kind", "everything")];
+        let scrape = server.scrape();
+        scrape.count("cairn_backup_written_bytes_total", &labels)
+    };
     run(&server, "backup now --wait", 2);
-    let first_len = stored_len();
+    let first_len = sent_len();
     run(&server, "backup now --wait", 2);
 
     wait_for_backup(&server, |backup| backup["unreadable_blobs"] == 1);
     assert!(first_len > 8 * MIB, "{first_len}");
-    assert!(stored_len() < first_len + MIB, "{}", stored_len());
+    assert!(sent_len() < first_len + MIB, "{}", sent_len());
+    let stored = files(&scratch.path().join("backup"));
+    assert!(stored.iter().map(len_of).sum::<u64>() < MIB);
 }
 
 #[test]
