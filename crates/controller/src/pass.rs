@@ -6,8 +6,10 @@ mod revocation;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::time::Duration;
 
 use cairn_provisioning::managed::{Applied, Inventory};
+use cairn_runtime::timer_now;
 use cairn_types::time::Timestamp;
 
 use crate::cache::Cache;
@@ -23,6 +25,9 @@ use crate::store::{Store, StoreError};
 
 /// Number of unchanged Secrets that a pass writes again, in turns, to undo their edits and deletions.
 const SECRET_CHECKS: usize = 10;
+
+/// Time that one pass spends on the statuses of one namespace, not counting the last write.
+const WRITE_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// Inputs of one pass.
 pub(crate) struct Pass<'a> {
@@ -43,9 +48,11 @@ pub(crate) struct Pass<'a> {
 pub(crate) struct Progress {
     /// Failed requests, for the log.
     pub(crate) failures: BTreeSet<String>,
-    /// Namespaces in which a write got no response. Their further writes wait for the next pass, so that a slow
-    /// webhook in one namespace does not hold up the others.
+    /// Namespaces in which a write got no response, or that have used up their `WRITE_TIME_MAX`. Their further writes
+    /// wait for the next pass, so that large resources or a slow webhook in one namespace do not hold up the others.
     stalled: BTreeSet<String>,
+    /// Time that the writes of statuses have taken, by namespace.
+    write_times: BTreeMap<String, Duration>,
     /// Results for the owners of buckets, by namespace.
     owners: BTreeMap<String, Result<(), Problem>>,
     /// Problems of the users and roles whose rights could not be reduced, by name.
@@ -183,7 +190,14 @@ impl Pass<'_> {
         if self.progress.stalled.contains(namespace) {
             return None;
         }
+        let began = timer_now();
         let written = self.api.write_status(resource, status).await;
+        let spent = self.progress.write_times.entry(namespace.clone());
+        let spent = spent.or_default();
+        *spent += timer_now().saturating_duration_since(began);
+        if *spent > WRITE_TIME_MAX {
+            self.progress.stalled.insert(namespace.clone());
+        }
         written
             .inspect_err(|error| self.fail_request("write a status", namespace, error))
             .ok()
