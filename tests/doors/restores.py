@@ -48,8 +48,12 @@ def taken_name(store: Store, owner: Client, taker: Client, who: str) -> Check:
         publish(taker, bucket)
         if restores(store, bucket) or can_read(store.client(ANONYMOUS), f"{bucket}/file"):
             yield f"a restore fills the bucket of {who}, who has taken the name"
-        elif not (restores(store, bucket, "--to", bucket) and can_read(store.root, f"{bucket}/file")):
-            yield f"`--to` does not restore into the bucket of {who}"
+        elif restores(store, bucket, "--to", bucket):
+            yield f"`--to` alone publishes the files in the bucket of {who}"
+        elif not (
+            restores(store, bucket, "--to", bucket, "--allow-new-readers") and can_read(store.root, f"{bucket}/file")
+        ):
+            yield f"no consent restores into the bucket of {who}"
 
     return check
 
