@@ -83,7 +83,9 @@ def lose_the_machine(owner: Owner) -> None:
         return
     owner.machine.kill()
     key_file = owner.root / "home/master.key"
-    owner.shell.run(f"mv {owner.root} {owner.new_place('scrap')}; mkdir -p {key_file.parent}")
+    # The folder itself stays, because it is the mount point of the tier's machine too.
+    scrap = owner.new_place("scrap")
+    owner.shell.run(f"mkdir {scrap}; mv {owner.root}/* {scrap}; mkdir -p {key_file.parent}")
     owner.write_keys([key_file])
     owner.disks = [owner.new_disk() for _ in range(owner.random.randint(1, 4))]
     owner.machine.configuration = Configuration(list(owner.disks), key_file, owner.machine.configuration.places)
