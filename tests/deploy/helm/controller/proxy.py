@@ -21,7 +21,7 @@ class Call:
         return self.method != "GET" and not self.begins_pass()
 
     def begins_pass(self) -> bool:
-        return self.path.endswith("/managed-inventory")
+        return self.path.partition("?")[0].endswith("/managed-inventory")
 
     def watches(self) -> bool:
         return "watch=true" in self.path
