@@ -16,6 +16,8 @@ pub(super) struct StoredState {
     /// Time from which the age counts. It is not after the file's arrival in a place with Object Lock.
     pub(super) time_ms: u64,
     pub(super) condition: Condition,
+    /// Whether the store had no object, as at the first backup of a new one.
+    pub(super) is_empty: bool,
     /// Retention that the point was made with; `None` if that is unknown.
     pub(super) retention: Option<Retention>,
     pub(super) locked_until_ms: Option<u64>,
@@ -191,7 +193,8 @@ impl StoredState {
     }
 }
 
-/// Returns the periods that each point stands for. Of the best points of a period, that is the first.
+/// Returns the periods that each point stands for. Of the best points of a period, that is the first. A point without
+/// objects counts only if the period has no equally good one with objects.
 fn periods_by_point(points: &[StoredState]) -> BTreeMap<u64, Vec<Period>> {
     let mut chosen: BTreeMap<(Period, u64), &StoredState> = BTreeMap::new();
     for point in points {
@@ -201,7 +204,7 @@ fn periods_by_point(points: &[StoredState]) -> BTreeMap<u64, Vec<Period>> {
         for period in Period::ALL {
             let key = (period, period.end_ms(point.time_ms));
             let best = chosen.entry(key).or_insert(point);
-            if point.condition > best.condition {
+            if (point.condition, !point.is_empty) > (best.condition, !best.is_empty) {
                 *best = point;
             }
         }
@@ -260,6 +263,7 @@ mod tests {
             number: day,
             time_ms: day * DAY_MS + DAY_MS / 2,
             condition: Condition::Good,
+            is_empty: false,
             retention: Some(retention),
             locked_until_ms: None,
         }
@@ -363,6 +367,15 @@ mod tests {
         assert_eq!(late.due(DAY_MS, true), [0, 1]);
         assert!(late.due(DAY_MS, false).is_empty());
         assert_eq!(late.expired().len(), 8);
+    }
+
+    #[test]
+    fn point_of_an_empty_store_gives_its_periods_to_a_later_one() {
+        let mut stored = points(3, days(1));
+        stored[0].is_empty = true;
+        let periods = periods_by_point(&stored);
+        assert_eq!(periods[&0], [Period::Day]);
+        assert_eq!(periods[&1], Period::ALL);
     }
 
     #[test]

@@ -54,7 +54,7 @@ impl Retention {
         let mut periods = Vec::new();
         for period in Period::ALL {
             if self.count(period) > 0
-                && point.unreadable_blobs == 0
+                && may_stand_for_period(point)
                 && !period.has_complete_point(archive, point.time_ms).await?
             {
                 periods.push(period);
@@ -104,19 +104,23 @@ impl Period {
         later_day.saturating_mul(DAY_MS)
     }
 
-    /// Whether the period that contains a time has a point that lacks no blob.
+    /// Whether the period that contains a time has a point with objects that lacks no blob.
     async fn has_complete_point(self, archive: &Archive, time_ms: u64) -> Result<bool, Error> {
         let mut numbers = archive.numbers().await?;
         numbers.retain(|number| self.end_ms(*number) == self.end_ms(time_ms));
         for number in numbers {
             match archive.point(number).await {
-                Ok(point) if point.unreadable_blobs == 0 => return Ok(true),
+                Ok(point) if may_stand_for_period(&point) => return Ok(true),
                 Ok(_) | Err(Error::Key(_) | Error::Damaged(_)) => {}
                 Err(error) => return Err(error),
             }
         }
         Ok(false)
     }
+}
+
+fn may_stand_for_period(point: &Point) -> bool {
+    point.unreadable_blobs == 0 && point.objects != Some(0)
 }
 
 fn later_month_ms(time_ms: u64, count: u16) -> Option<u64> {

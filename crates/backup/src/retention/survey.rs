@@ -239,6 +239,7 @@ impl SurveyedPoint {
                 number,
                 time_ms: file.as_ref().map_or(number, last_stored_ms),
                 condition: Condition::Unreadable,
+                is_empty: false,
                 retention: None,
                 locked_until_ms: None,
             },
@@ -271,6 +272,7 @@ fn state_of(point: &Point, is_intact: bool) -> StoredState {
             (true, 0) => Condition::Good,
             (true, _) => Condition::Incomplete,
         },
+        is_empty: point.objects == Some(0),
         retention: Retention::of(point),
         locked_until_ms: point.lock.until_ms,
     }
