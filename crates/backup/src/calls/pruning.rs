@@ -35,8 +35,14 @@ pub(super) async fn review(
             let names = names
                 .iter()
                 .filter(|name| !vanished.iter().any(|number| is_name_of(name, *number)));
-            let found = names.map(|name| forgettable(&plan, name.trim()));
-            found.collect::<Result<_, _>>()?
+            let mut numbers = Vec::new();
+            for name in names.map(|name| name.trim()).collect::<Vec<_>>() {
+                match forgettable(&plan, name)? {
+                    Some(number) => numbers.push(number),
+                    None => return Err(Box::pin(unknown_point(schedule, name)).await),
+                }
+            }
+            numbers
         }
     };
     numbers.sort_unstable();
@@ -94,24 +100,43 @@ fn refusal(reason: &str) -> ChangeError {
     ChangeError::Refused(format!("no backup can be deleted now: {reason}"))
 }
 
-/// Whether `name` is the number of a point whose file is gone, or the time that the status shows for it.
+/// Whether `name` is the number of a point, or the time that the status shows for it.
 fn is_name_of(name: &str, number: u64) -> bool {
     [number.to_string(), Time(number).to_string()].contains(&name.trim().to_owned())
 }
 
-/// Returns the number of the point that `name` names by its number or its time, if that point may be deleted.
-fn forgettable(plan: &Plan, name: &str) -> Result<u64, ChangeError> {
+/// Returns the error for a name that no point of the present history has.
+async fn unknown_point(schedule: &Schedule, name: &str) -> ChangeError {
+    let site = &schedule.site;
+    let typed = name.escape_debug().to_string();
+    let present_ms = site.archive().ok().map(|present| present.history_ms);
+    for archive in site.archives().await.unwrap_or_default() {
+        let numbers = archive.numbers().await.unwrap_or_default();
+        let has_point = numbers.iter().any(|number| is_name_of(name, *number));
+        if has_point && Some(archive.history_ms) != present_ms {
+            return ChangeError::Refused(format!(
+                "nothing was deleted: point {typed} is of another history, which a copy of the store may still use. To \
+                 free all points of that history, delete the folder {}/{}",
+                site.store.location(),
+                archive.folder()
+            ));
+        }
+    }
+    ChangeError::NoSuch(format!(
+        "the backup has no point {typed}: give a number or a time from `cairn admin backup list`"
+    ))
+}
+
+/// Returns the number of the point that `name` names by its number or its time, if that point may be deleted; `None`
+/// if the present history has no such point.
+fn forgettable(plan: &Plan, name: &str) -> Result<Option<u64>, ChangeError> {
     let is_named = |fate: &&Fate| {
         fate.is_listed
             && (name == fate.number.to_string() || name == Time(fate.time_ms).to_string())
     };
     // Of several points within one second, the last one is meant.
     let Some(fate) = plan.fates.iter().rfind(is_named) else {
-        return Err(ChangeError::NoSuch(format!(
-            "the store's present history has no point {}: give a number or a time from `cairn admin backup list`. \
-             The points of another history go when you delete its folder, which `cairn restore --list` names",
-            name.escape_debug()
-        )));
+        return Ok(None);
     };
     let reason = match (fate.locked_until_ms, fate.protection) {
         (Some(until_ms), _) => format!("is locked until {}", Time(until_ms)),
@@ -119,7 +144,7 @@ fn forgettable(plan: &Plan, name: &str) -> Result<u64, ChangeError> {
             "is the last good one: make a complete backup first".to_owned()
         }
         (None, Protection::Newest) => "is the newest one: make another backup first".to_owned(),
-        (None, Protection::Previous | Protection::None) => return Ok(fate.number),
+        (None, Protection::Previous | Protection::None) => return Ok(Some(fate.number)),
     };
     Err(ChangeError::Refused(format!(
         "nothing was deleted: point {} {reason}",
