@@ -156,7 +156,7 @@ fn move_entries(directory: &Path, target: &Path, is_selected: fn(&str) -> bool) 
 pub fn check_complete<'a>(mut directories: impl Iterator<Item = &'a Path>) -> Result<()> {
     match directories.find(|path| Marker::is_in(path)) {
         Some(path) => bail!(
-            "the restore into {} has not ended: wait for it, or run `cairn recover`, which continues it",
+            "the restore into {} has not ended: wait for it, or continue it with `cairn recover` and the same files of keys",
             path.display()
         ),
         None => Ok(()),

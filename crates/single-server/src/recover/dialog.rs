@@ -122,9 +122,11 @@ impl<'a> Dialog<'a> {
         let is_agreed = proposal.is_agreed;
         self.report.proposals.push(proposal);
         if !is_agreed {
-            self.leave_open(
-                "This was not done. To do it, run the command in a terminal, or with --yes.",
-            );
+            self.leave_open(if self.arguments.dry_run {
+                "This was not done. To do it, run the command without --dry-run."
+            } else {
+                "This was not done. To do it, run the command in a terminal, or with --yes."
+            });
         }
         Ok(is_agreed)
     }

@@ -265,7 +265,7 @@ fn effects(promotion: &Promotion, source: Option<&str>) -> String {
             .map(|consumer| format!("go on with the {}", consumer.subject())),
     );
     if promotion.is_collector_off {
-        work.push("remove the data of the objects that were given up, for good".to_owned());
+        work.push("free any data on the disks that belongs to no object now, for good".to_owned());
     }
     work.push("send alerts, and abort forgotten uploads".to_owned());
     let mut lines = vec![format!(
@@ -287,7 +287,7 @@ fn effects(promotion: &Promotion, source: Option<&str>) -> String {
     }
     if let Some(time_ms) = promotion.original_active_ms {
         lines.push(format!(
-            "Warning: the original was in use at {}. Make sure that it has stopped.",
+            "Warning: the original was in use at {}. If that was on another machine, make sure that it has stopped.",
             Time(time_ms)
         ));
     }

@@ -26,6 +26,9 @@ use crate::restore::{for_restore, into_directories, new_directories};
 /// File in each configured directory with the `RestoreOrder`. It counts only beside the marker of a restore.
 pub(super) const ORDER_FILE: &str = "restore-unfinished.order";
 
+/// Context of a failure to continue. The order holds no secret, so the command must name those again.
+const NEEDS_SAME_KEYS: &str = "cannot continue the restore, which needs any --master-key-file and --secret-key-file that it was begun with";
+
 /// Details of a restore that came from the former store, and that a repeated command therefore cannot find again.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -82,8 +85,9 @@ pub(super) fn run(
     server: &Server<'_>,
     dialog: &mut Dialog<'_>,
 ) -> Result<Vec<PathBuf>> {
-    let order =
-        RestoreOrder::new(&examination, server).unwrap_or_else(|| RestoreOrder::read(server));
+    let new = RestoreOrder::new(&examination, server);
+    let is_continued = new.is_none();
+    let order = new.unwrap_or_else(|| RestoreOrder::read(server));
     let order = RestoreOrder {
         place: examination.place.clone().or(order.place),
         ..order
@@ -95,7 +99,11 @@ pub(super) fn run(
     for directory in &all {
         server.create_directory(directory)?;
     }
-    let missing_blobs = server.act(|| order.carry_out(server, &examination.keys))?;
+    let mut restored = server.act(|| order.carry_out(server, &examination.keys));
+    if is_continued {
+        restored = restored.context(NEEDS_SAME_KEYS);
+    }
+    let missing_blobs = restored?;
     drop(examination);
     if missing_blobs > 0 {
         let lacking = objects_or_parts(missing_blobs);
