@@ -61,12 +61,12 @@ def test_page_without_a_destination_names_the_gap_and_the_setting(page: Page, bu
 def test_deleted_file_comes_back_from_its_folder(store: DevServer, browsers: Browsers) -> None:
     s3 = store.client("s3")
     s3.put_object(Bucket="docs", Key=f"a/{ODD_NAME}", Body=BODY)
+    user = store.iam_user([{"Effect": "Allow", "Action": "*", "Resource": "*"}])
     back_up(store)
     s3.delete_object(Bucket="docs", Key=f"a/{ODD_NAME}")
     operator = Visitor(store, store.root)
     wait_until(lambda: "backup-points" in operator.get("objects?bucket=docs").text, "the folder offers the backup")
-    everything = {"Effect": "Allow", "Action": "*", "Resource": "*"}
-    assert "backup-points" not in Visitor(store, store.iam_user([everything])).get("objects?bucket=docs").text
+    assert "backup-points" not in Visitor(store, user).get("objects?bucket=docs").text
 
     page = browsers.open(store, store.root, timezone_id="Asia/Tokyo")
     page.goto("objects?bucket=docs&prefix=a/")
