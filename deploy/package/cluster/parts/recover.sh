@@ -214,6 +214,7 @@ compare_sources() {
     propose "The cluster has no working majority of metadata nodes." \
         "Stop it, and compare the copies of its metadata with their backups. The next step needs another yes." ''
     offer_disks
+    facts[source is_compared]=yes
     from_disks=$(on "${metas[0]}" restore_metadata --from-disks --dry-run </dev/null 2>&1) || true
     sources+=$(judge_source <<<"$from_disks" | sed "s/$/ disks ${metas[0]}/")$'\n'
     output=$(on "${metas[0]}" restore_metadata --from-backup --dry-run </dev/null 2>&1) || true
@@ -252,8 +253,12 @@ confirm() {
 propose() {
     printf 'What has happened:\n  %s\nWhat to do:\n  %s\n' "$1" "$2"
     if [ -n "$3" ]; then printf 'What this loses:\n  %s\n' "$3"; else echo 'This loses nothing.'; fi
-    if has_flag --dry-run || ! { has_flag --yes || confirm 'Go on?'; }; then
+    if has_flag --dry-run; then
+        echo 'This was not done. To do it, run the command without --dry-run.'
+        finish 2
+    elif ! has_flag --yes && ! confirm 'Go on?'; then
         echo 'This was not done. To do it, run the command in a terminal, or with --yes.'
+        [ -z "${facts[source is_compared]:-}" ] || echo 'The cluster stays stopped until you repeat the command.'
         finish 2
     fi
 }
@@ -281,8 +286,8 @@ propose_metadata() {
 propose_backup() {
     local machine backups contents name=$point
     [ "$(backup_wish)" != none ] ||
-        fail "mount any disks that are missing. If they are lost, only a backup helps: name it with --from, or" \
-            "add --point latest for that in the settings"
+        fail "mount any disks that are missing. If they are lost, only a backup helps: name it with --from." \
+            "If $settings/meta.toml names it, --point latest is enough"
     for machine in "${metas[@]}"; do
         [[ $from != /* ]] || on "$machine" has_directory "$from" </dev/null ||
             problem "$machine: the user cairn cannot read $from. Mount the backup on all metadata nodes"
@@ -291,12 +296,13 @@ propose_backup() {
     done
     stop_at_problems
     backups=$(list_backups) || fail "only a backup helps. Name it with --from, and for a bucket see --help"
-    if [[ $point == latest && $backups == *'[history '* ]]; then
+    if [[ ${point:-latest} == latest && $backups == *'[history '* ]]; then
         # The lines of the list do not show whether a history continues another or has forked.
         name=$(list_backups 2>&1 | latest_point) || name=''
     fi
     read -r number until _ _ contents < <(select_point "$name" <<<"$backups") ||
         fail "choose a readable backup with --point, by its number or its time:"$'\n'"$backups"
+    contents=$(sed 's/ *\[history [0-9]*\]$//; s/  */ /g; s/B \([0-9]\)/B, \1/' <<<"$contents")
     source=everything target=${metas[0]} typed=${point:--}
     propose "The cluster needs its backup. The one of $until has $contents." \
         "Stop the cluster, move its metadata and its data to the folders 'replaced', restore the backup, and start all." \

@@ -67,7 +67,9 @@ fn no_leader(group: GroupId, layout: &Layout) -> Finding {
     } else {
         format!("group {group} has no reachable leader, so its buckets are unavailable")
     };
-    about(cause).cure("start the metadata nodes that are down")
+    about(cause).cure(
+        "start the metadata nodes that are down; if most have lost their files, see the manual's page on emergencies",
+    )
 }
 
 fn group_backlog(pending: &data::GroupStatus) -> GroupBacklog {
