@@ -89,9 +89,9 @@ impl RaftSettings {
     pub(crate) fn config(&self) -> Result<Config, ConfigError> {
         Config {
             cluster_name: "cairn".to_owned(),
-            // Heartbeats are triggered by `node_heartbeats`, not by openraft's timer. openraft
-            // still uses this value as the timeout of a heartbeat, and checks its timers about five times per
-            // interval.
+            // `node_heartbeats` sends the heartbeats of all groups together.
+            enable_heartbeat: false,
+            // openraft still uses this value as the timeout of a heartbeat.
             heartbeat_interval: millis(self.election_min * 3 / 4),
             election_timeout_min: millis(self.election_min),
             election_timeout_max: millis(self.election_max),
@@ -100,7 +100,9 @@ impl RaftSettings {
             max_payload_entries: 1024,
             // Limits one write to the log to about 16 MiB: 256 entries with up to 64 KiB of inline data each.
             max_append_entries: Some(256),
-            api_batch_capacity: 256,
+            api_batch_capacity: Some(256),
+            // openraft reads all entries that wait to be applied into memory. This limits them to about 64 appends.
+            state_machine_channel_size: Some(64),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_entries),
             // Disables openraft's own purging, because `housekeeping` purges the log based on its size in
             // bytes.
@@ -108,8 +110,7 @@ impl RaftSettings {
             // Limits the whole transfer; the sender has a timeout of its own for each message.
             install_snapshot_timeout: 3_600_000,
             enable_pre_vote: Some(true),
-            // A restarted leader must be elected again. With this option enabled, linearizable reads could
-            // return stale data after a leader was killed and quickly restarted.
+            // A restarted leader waits like a follower, so that it does not disturb its successor.
             enable_leader_restore: Some(false),
             // A follower whose log has shrunk has lost entries that it acknowledged, so it must not catch up
             // under its old id. Such a node either refuses to start (see `watermark`) or rejoins under a new

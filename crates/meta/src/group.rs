@@ -185,7 +185,7 @@ impl Group {
         self.raft.is_leader()
     }
 
-    /// Returns the set of voters, or the old and the new set while the voters change.
+    /// Returns the set of voters, or several sets while the voters change.
     pub(crate) fn voter_sets(&self) -> Vec<BTreeSet<u64>> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -337,7 +337,7 @@ impl Group {
             snapshot_index: metrics.snapshot.index().unwrap_or(0),
             purged_index: metrics.purged.index().unwrap_or(0),
             voters: membership.voter_ids().collect(),
-            learners: membership.learner_ids().collect(),
+            learners: membership.non_write_voter_ids().collect(),
             state_hash: cairn_rpc::bytes::from_u128(state_hash),
         })
     }

@@ -45,6 +45,8 @@ pub(crate) struct GroupLog {
     tail: Arc<Tail>,
     database: Arc<Database>,
     writer: Writer,
+    /// Whether the stored vote is read as one that no leader has won.
+    forgets_leader: bool,
 }
 
 fn entry_key(group: u16, index: u64) -> [u8; 10] {
@@ -79,7 +81,17 @@ impl GroupLog {
             tail: Arc::new(Tail::new(ends, len, limits)),
             database,
             writer,
+            forgets_leader: false,
         })
+    }
+
+    /// Returns a log with which a starting replica may vote at once. Otherwise it first waits for the lease of its
+    /// former leader to end, which is useless if that leader ran in the same process.
+    pub(crate) fn without_former_leader(self) -> Self {
+        Self {
+            forgets_leader: true,
+            ..self
+        }
     }
 
     /// Returns the last purged entry, the last entry and the vote.
@@ -242,8 +254,7 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
 }
 
 impl RaftLogReader<TypeConfig> for GroupLog {
-    /// Reads in steps of `READ_LEN`, so that applying a long log after a start does not load all of it into
-    /// memory.
+    /// Reads in steps of `READ_LEN`, and lets the tail release each step.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -281,7 +292,10 @@ impl RaftLogReader<TypeConfig> for GroupLog {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.tail.vote())
+        Ok(self.tail.vote().map(|mut vote| {
+            vote.committed &= !self.forgets_leader;
+            vote
+        }))
     }
 
     async fn limited_get_log_entries(

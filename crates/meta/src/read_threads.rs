@@ -87,7 +87,7 @@ impl ExcessTime {
         // Fast reads write nothing, so the cores do not compete for the value.
         let _ = self
             .0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |old| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |old| {
                 let new = old
                     .saturating_add(duration_us)
                     .saturating_sub(POINT_READ_US);

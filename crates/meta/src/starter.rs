@@ -10,6 +10,7 @@ use cairn_runtime::{Metrics, SharedClock, Tasks, error_chain, threads};
 use cairn_types::id::{GroupId, NodeId};
 use openraft::Config;
 use openraft::async_runtime::WatchReceiver;
+use openraft::error::Fatal;
 use tokio::runtime::Handle;
 
 use crate::consensus::GroupRaft;
@@ -24,6 +25,9 @@ use crate::recovery::check_log;
 use crate::service::peers::{GroupAppends, GroupNetwork, Pacing, Peers};
 use crate::state::{ApplyThreads, ReadCounters, StateMachine, Tables};
 use crate::watermark::Position;
+
+/// Longest delay until the watch of a follower notices new members, a won election or a failure.
+const FOLLOWER_WATCH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Starts Raft groups, their heartbeats and their supervision.
 pub(crate) struct GroupStarter {
@@ -185,13 +189,16 @@ impl GroupStarter {
             appends: Arc::clone(&appends),
         };
         let raft_config = Arc::clone(&parts.raft_config);
-        let raft = GroupRaft::new(node.get(), raft_config, network, log.clone(), machine)
+        let has_network = parts.frontiers.is_none();
+        let raft_log = if has_network {
+            log.clone()
+        } else {
+            log.clone().without_former_leader()
+        };
+        let raft = GroupRaft::new(node.get(), raft_config, network, raft_log, machine)
             .await
             .map_err(|error| OpenError::group(dir, number, &error))?;
         appends.log.get_or_init(|| raft.data_metrics());
-        // `start_heartbeats` sends the heartbeats of all groups together.
-        raft.runtime_config().heartbeat(false);
-        let has_network = parts.frontiers.is_none();
         let group = Group::new(GroupParts {
             id,
             proposals: Proposals::start(
@@ -236,13 +243,13 @@ impl GroupStarter {
         let node_label = node.id().to_string();
         let labels = [("group", label.as_str()), ("node", &node_label)];
         let leads = self.parts.metrics.gauge("cairn_raft_is_leader", &labels);
-        // Unlike the full metrics, the server metrics do not change with each message.
         let metrics = group.raft().metrics();
         let mut changes = group.raft().server_metrics();
         let node = Arc::clone(node);
         let tasks = &self.parts.tasks;
         tasks.spawn_essential("meta group watch", async move {
             let mut members = None;
+            let mut was_leader = None;
             loop {
                 let (is_leader, current) = {
                     let now = changes.borrow_watched();
@@ -255,7 +262,11 @@ impl GroupStarter {
                         node.peers().set_address(id.get(), *member, &place.addr);
                     }
                     members = Some(current);
+                } else if !is_leader && was_leader == Some(false) {
+                    // The metrics of a follower change with each message from its leader.
+                    tokio::time::sleep(FOLLOWER_WATCH_INTERVAL).await;
                 }
+                was_leader = Some(is_leader);
                 if changes.changed().await.is_err() {
                     break;
                 }
@@ -263,7 +274,12 @@ impl GroupStarter {
             // Raft publishes the cause of its end before it closes the channels.
             let fatal = metrics.borrow_watched().running_state.clone().err();
             match fatal {
-                None | Some(openraft::error::Fatal::Stopped) => {}
+                // Raft also ends in this way after its state machine has failed.
+                Some(Fatal::Stopped) if node.group(id.get()).is_some() => {
+                    let reason = format!("group {id}: the state machine has stopped");
+                    node.failure().report(reason);
+                }
+                None | Some(Fatal::Stopped) => {}
                 Some(fatal) => {
                     let reason = format!("group {id}: {}", error_chain(&fatal));
                     node.failure().report(reason);

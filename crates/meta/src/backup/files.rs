@@ -320,7 +320,7 @@ fn decode<M: Message + Default>(name: &str, file: &[u8]) -> Result<M, BackupErro
         return Err(std::io::Error::other(reason).into());
     };
     let message =
-        lz4_flex::decompress_size_prepended(block).map_err(|error| damaged(name, error))?;
+        lz4_flex::block::decompress_size_prepended(block).map_err(|error| damaged(name, error))?;
     M::decode(Bytes::from(message)).map_err(|error| damaged(name, error))
 }
 

@@ -21,10 +21,15 @@ pub(crate) struct DormancyCheck {
 }
 
 impl Group {
-    /// Decides whether this replica is dormant, and stops or resumes openraft's timer. Only one task may call this.
+    /// Decides whether this replica is dormant, and stops or resumes its elections. Only one task may call this.
     pub(crate) fn check_dormancy(&self) -> DormancyCheck {
         let check = self.decide_dormancy();
-        self.raft.runtime_config().tick(check.dormant_for.is_none());
+        let is_awake = check.dormant_for.is_none();
+        let config = self.raft.runtime_config();
+        // Each call of `elect` wakes Raft's task.
+        if config.is_elect_enabled() != is_awake {
+            config.elect(is_awake);
+        }
         check
     }
 

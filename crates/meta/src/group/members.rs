@@ -2,7 +2,7 @@
 //!
 //! A change of members takes up to three steps, and the group works after each of them:
 //! 1. The addresses are updated, and the new members are added as learners.
-//! 2. Once all new voters are up to date and respond, the voters are changed in one joint change.
+//! 2. Once all new voters are up to date and respond, the voters are changed together.
 //! 3. Members that are not in the target are removed.
 //!
 //! A leader that is not among the new voters hands over its leadership as early as it can, and its successor
@@ -173,7 +173,7 @@ impl Group {
         // The leader does not remove itself; the next leader removes it.
         let me = *self.raft.node_id();
         let unwanted: BTreeSet<u64> = current
-            .learner_ids()
+            .non_write_voter_ids()
             .filter(|node| *node != me && !target.contains_key(node))
             .collect();
         if !unwanted.is_empty() {
@@ -311,7 +311,7 @@ fn not_changed(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Ch
             ChangeError::NotLeader(leader_of(&forward))
         }
         RaftError::APIError(ClientWriteError::ChangeMembershipError(
-            ChangeMembershipError::InProgress(_),
+            ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
         )) => ChangeError::InProgress,
         RaftError::APIError(error) => ChangeError::Failed(error.to_string()),
         RaftError::Fatal(fatal) => ChangeError::Failed(fatal.to_string()),

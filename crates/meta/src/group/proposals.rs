@@ -14,6 +14,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use openraft::Instant;
 use openraft::error::Fatal;
+use openraft::raft::WriteOption;
 use openraft::raft::WriteResult;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -168,7 +169,10 @@ async fn write_batch(raft: &GroupRaft, batch: Vec<QueuedProposal>) -> EndedBatch
         .unzip();
     let mut applied = 0;
     // If the group stops, the callers without a result find their channels closed.
-    if let Ok(mut results) = raft.client_write_many(proposals).await {
+    if let Ok(mut results) = raft
+        .client_write_many(proposals, WriteOption::default())
+        .await
+    {
         for (caller, _room) in callers {
             let Some(result) = results.next().await else {
                 break;

@@ -18,7 +18,7 @@ pub struct GroupMembers {
     pub group: GroupId,
     /// Term, leader and index of the entry that set the members. Newer members have a greater position.
     pub position: Option<(u64, u64, u64)>,
-    /// The set of voters, or the old and the new set while they change; none before the node has a log.
+    /// The set of voters, or several sets while they change; none before the node has a log.
     pub voters: Vec<BTreeSet<NodeId>>,
     /// Whether the group also has members without a vote.
     pub has_learners: bool,
@@ -54,7 +54,7 @@ impl Meta {
                 voters: sets
                     .map(|set| set.iter().copied().map(NodeId::new).collect())
                     .collect(),
-                has_learners: stored.membership().learner_ids().next().is_some(),
+                has_learners: stored.membership().non_write_voter_ids().next().is_some(),
             }
         });
         members.collect()

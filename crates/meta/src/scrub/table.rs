@@ -131,7 +131,7 @@ fn read_block(
 fn contents(file: &mut FileReader<'_>, at: Handle) -> Result<Vec<u8>, VerifyError> {
     let decompress = |mut bytes: &[u8]| {
         let len = length(&mut bytes)?;
-        lz4_flex::decompress(bytes, len).ok()
+        lz4_flex::block::decompress(bytes, len).ok()
     };
     match read_block(file, at)? {
         (block, UNCOMPRESSED) => Ok(block),

@@ -10,7 +10,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use cairn_rpc::proto::raft;
 use openraft::impls::leader_id_adv::LeaderId;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 use openraft::{BasicNode, EntryPayload};
 use prost::Message;
@@ -233,7 +234,11 @@ fn optional<T: Stored>(proto: Option<T::Proto>) -> Result<Option<T>, MessageErro
     proto.map(T::from_proto).transpose()
 }
 
-fn group_number(group: u32) -> Result<u16, MessageError> {
+/// Converts a group's number from protobuf.
+///
+/// # Errors
+/// When the number is out of range.
+pub(crate) fn group_number(group: u32) -> Result<u16, MessageError> {
     u16::try_from(group).map_err(|_| MessageError::Range("group"))
 }
 
@@ -290,41 +295,41 @@ pub(crate) fn read_append_request(
     Ok((group_number(proto.group)?, request))
 }
 
-/// Converts an append response to protobuf.
-pub(crate) fn append_response(
-    response: &AppendEntriesResponse<TypeConfig>,
-) -> raft::AppendEntriesResponse {
+/// Converts the result of an append to protobuf. A follower accepts all entries of an append or none.
+pub(crate) fn append_response(result: &AppendResult<TypeConfig>) -> raft::AppendEntriesResponse {
     use raft::append_entries_response::Kind;
-    let (kind, matching, vote) = match response {
-        AppendEntriesResponse::Success => (Kind::Success, None, None),
-        AppendEntriesResponse::PartialSuccess(matching) => {
-            (Kind::PartialSuccess, matching.as_ref(), None)
-        }
-        AppendEntriesResponse::Conflict => (Kind::Conflict, None, None),
-        AppendEntriesResponse::HigherVote(vote) => (Kind::HigherVote, None, Some(vote)),
+    let (kind, vote) = match result {
+        Ok(_) => (Kind::Success, None),
+        Err(AppendError::Conflict { .. }) => (Kind::Conflict, None),
+        Err(AppendError::HigherVote(vote)) => (Kind::HigherVote, Some(vote)),
     };
     raft::AppendEntriesResponse {
         kind: kind.into(),
-        matching: matching.map(Stored::to_proto),
+        matching: None,
         vote: vote.map(Stored::to_proto),
         accepts_pipelining: true,
     }
 }
 
-/// Converts an append response from protobuf.
+/// Converts the response to `request` from protobuf. The response does not repeat the positions of the request.
 ///
 /// # Errors
 /// When a field is missing or out of range.
 pub(crate) fn read_append_response(
     proto: raft::AppendEntriesResponse,
-) -> Result<AppendEntriesResponse<TypeConfig>, MessageError> {
+    request: &AppendEntriesRequest<TypeConfig>,
+) -> Result<AppendResult<TypeConfig>, MessageError> {
     use raft::append_entries_response::Kind;
     let kind = Kind::try_from(proto.kind).map_err(|_| MessageError::Range("kind"))?;
     Ok(match kind {
-        Kind::Success => AppendEntriesResponse::Success,
-        Kind::PartialSuccess => AppendEntriesResponse::PartialSuccess(optional(proto.matching)?),
-        Kind::Conflict => AppendEntriesResponse::Conflict,
-        Kind::HigherVote => AppendEntriesResponse::HigherVote(required(proto.vote, "vote")?),
+        Kind::Success => Ok(request.last_log_id()),
+        Kind::PartialSuccess => Ok(optional(proto.matching)?),
+        Kind::Conflict => Err(AppendError::Conflict {
+            // An append at the beginning of the log cannot conflict.
+            log_id: request.prev_log_id.ok_or(MessageError::Range("kind"))?,
+            hint: None,
+        }),
+        Kind::HigherVote => Err(AppendError::HigherVote(required(proto.vote, "vote")?)),
     })
 }
 
@@ -334,23 +339,26 @@ pub(crate) fn vote_request(group: u16, request: &VoteRequest<TypeConfig>) -> raf
         group: u32::from(group),
         vote: Some(request.vote.to_proto()),
         last_log_id: request.last_log_id.as_ref().map(Stored::to_proto),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
-/// Converts a vote or pre-vote request from protobuf. Returns its group, too.
+/// Converts a vote or pre-vote request from protobuf, for a voter whose own vote is `present`.
+///
+/// The message has only a flag for a transfer of leadership. A transfer therefore ends the lease of whichever leader
+/// the voter follows. That is safe, because no read relies on a lease.
 ///
 /// # Errors
 /// When a field is missing or out of range.
 pub(crate) fn read_vote_request(
     proto: raft::VoteRequest,
-) -> Result<(u16, VoteRequest<TypeConfig>), MessageError> {
-    let request = VoteRequest {
+    present: Vote,
+) -> Result<VoteRequest<TypeConfig>, MessageError> {
+    Ok(VoteRequest {
         vote: required(proto.vote, "vote")?,
         last_log_id: optional(proto.last_log_id)?,
-        leadership_transfer: proto.leadership_transfer,
-    };
-    Ok((group_number(proto.group)?, request))
+        leadership_transfer_from: proto.leadership_transfer.then_some(present),
+    })
 }
 
 /// Converts a vote response to protobuf.
@@ -515,15 +523,35 @@ mod tests {
 
     #[test]
     fn vote_request_survives_conversion() {
-        for leadership_transfer in [false, true] {
+        let present = Vote::new_committed(2, 4);
+        for leadership_transfer_from in [None, Some(present)] {
             let request = VoteRequest {
                 vote: Vote::new(3, 7),
                 last_log_id: Some(log_id(2, 9)),
-                leadership_transfer,
+                leadership_transfer_from,
             };
-            let (group, read) = read_vote_request(vote_request(5, &request)).unwrap();
-            assert_eq!(group, 5);
-            assert_eq!(read, request);
+            let proto = vote_request(5, &request);
+            assert_eq!(proto.group, 5);
+            assert_eq!(read_vote_request(proto, present).unwrap(), request);
+        }
+    }
+
+    #[test]
+    fn result_of_an_append_survives_conversion() {
+        let request = AppendEntriesRequest {
+            vote: Vote::new_committed(3, 7),
+            prev_log_id: Some(log_id(2, 0)),
+            entries: entries(),
+            leader_commit: None,
+        };
+        let conflict = AppendError::Conflict {
+            log_id: log_id(2, 0),
+            hint: None,
+        };
+        let higher = AppendError::HigherVote(Vote::new(4, 1));
+        for result in [Ok(request.last_log_id()), Err(conflict), Err(higher)] {
+            let read = read_append_response(append_response(&result), &request);
+            assert_eq!(read.unwrap(), result);
         }
     }
 

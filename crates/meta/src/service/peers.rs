@@ -29,8 +29,8 @@ use futures::{Stream, StreamExt};
 use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{BasicNode, OptionalSend, RaftNetworkFactory};
 use tonic::service::interceptor::InterceptedService;
@@ -68,7 +68,7 @@ const REDIAL_INTERVAL: Duration = Duration::from_secs(1);
 
 type Client = RaftClient<InterceptedService<Channel, CallerIdentity>>;
 type RpcError = RPCError<TypeConfig>;
-type AppendResults<'a> = BoxStream<'a, Result<StreamAppendResult<TypeConfig>, RpcError>>;
+type AppendResults<'a> = BoxStream<'a, Result<AppendResult<TypeConfig>, RpcError>>;
 
 /// Connections to all other nodes. Clones share them.
 #[derive(Clone)]
@@ -250,7 +250,7 @@ impl Peers {
         target: (u16, u64),
         request: &AppendEntriesRequest<TypeConfig>,
         timeout: Duration,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
         let (group, node) = target;
         let address = self.shared.channels().addresses.get(&target).cloned();
         let place = (node, address.unwrap_or_default());
@@ -264,7 +264,7 @@ impl Peers {
                 self.shared.response(target, timeout, call).await
             })
             .await?;
-        messages::read_append_response(response).map_err(|error| malformed(&error))
+        messages::read_append_response(response, request).map_err(|error| malformed(&error))
     }
 
     fn client(&self, purpose: Purpose, group: u16, node: u64) -> Result<Client, RpcError> {
@@ -451,7 +451,7 @@ impl MemberNetwork {
             accepts_pipelining: false,
         };
         if peers.shared.assumed_voters.contains(group, target) {
-            return Ok(unpipelined(AppendEntriesResponse::Success));
+            return Ok(unpipelined(Ok(request.last_log_id())));
         }
         if is_pipelined {
             self.appends.pipelined.inc();
@@ -463,12 +463,12 @@ impl MemberNetwork {
         }
         let mut message = messages::append_request(group, &request);
         message.is_pipelined = is_pipelined;
-        let request = peers.shared.request(message);
+        let message = peers.shared.request(message);
         let (channel, caller) = peers.connection(group, target).map_err(unreachable)?;
         let call = async {
             match channel.direct_metadata() {
-                Some(direct) => direct.append_entries(&caller, request).await,
-                None => client(channel, caller).append_entries(request).await,
+                Some(direct) => direct.append_entries(&caller, message).await,
+                None => client(channel, caller).append_entries(message).await,
             }
         };
         let timeout = option.hard_ttl() * APPEND_TIMEOUT_FACTOR;
@@ -478,7 +478,7 @@ impl MemberNetwork {
             .await?;
         Ok(Appended {
             accepts_pipelining: response.accepts_pipelining,
-            response: messages::read_append_response(response)
+            response: messages::read_append_response(response, &request)
                 .map_err(|error| malformed(&error))?,
         })
     }
@@ -491,7 +491,7 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
         Ok(self.append(request, false, option).await?.response)
     }
 

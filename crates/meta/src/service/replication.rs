@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cairn_rpc::identity::RAFT_CALLERS;
 use cairn_rpc::proto::raft;
 use cairn_rpc::proto::raft::raft_server::Raft;
-use openraft::raft::{AppendEntriesResponse, TransferLeaderError};
+use openraft::raft::{AppendError, TransferLeaderError};
 use tokio::sync::OwnedMutexGuard;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
@@ -91,7 +91,7 @@ impl RaftService {
             appending.await
         };
         let response = response.map_err(stopped)?;
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(response, Err(AppendError::HigherVote(_))) {
             group.record_leader_message();
         }
         Ok(messages::append_response(&response))
@@ -111,9 +111,9 @@ impl RaftService {
         is_pre_vote: bool,
     ) -> Result<Response<raft::VoteResponse>, Status> {
         let (caller, request) = self.admit(request)?;
-        let (group, request) = messages::read_vote_request(request).map_err(malformed)?;
+        let group = self.group(messages::group_number(request.group).map_err(malformed)?)?;
+        let request = messages::read_vote_request(request, group.vote()).map_err(malformed)?;
         let from = request.vote.leader_id.node_id;
-        let group = self.group(group)?;
         let response = if is_pre_vote {
             group.raft().pre_vote(request).await
         } else {

@@ -4,15 +4,13 @@
 //! as pipelined until it has the entries before it. Earlier releases do not, so an append overlaps with others only
 //! after a response has announced the ability. Raft's safety depends on no order: the worst case is a conflict.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{self, FuturesOrdered};
 use futures::{FutureExt, StreamExt};
 use openraft::Instant;
-use openraft::raft::{AppendEntriesResponse, StreamAppendResult};
+use openraft::raft::{AppendError, AppendResult};
 
 use super::commits::{AppendRequest, AppendRequests};
 use super::{AppendResults, RpcError};
@@ -41,7 +39,7 @@ pub(super) trait Follower<'a>: Send + Sync + 'a {
 
 /// Response of a follower.
 pub(super) struct Appended {
-    pub(super) response: AppendEntriesResponse<TypeConfig>,
+    pub(super) response: AppendResult<TypeConfig>,
     pub(super) accepts_pipelining: bool,
 }
 
@@ -75,28 +73,19 @@ impl AppendWindow {
 /// Append that has been sent.
 #[derive(Clone, Copy)]
 struct SentAppend {
-    previous: Option<LogId>,
     last: Option<LogId>,
     entries: usize,
     len: usize,
     is_pipelined: bool,
     at: RaftInstant,
-    /// Value of `Pipeline::empty_requests` when the append was sent.
-    empty_requests: u64,
 }
 
 type EndedCall = (SentAppend, Duration, Result<Appended, RpcError>);
-type AppendResult = Result<StreamAppendResult<TypeConfig>, RpcError>;
+type CallResult = Result<AppendResult<TypeConfig>, RpcError>;
 
 struct Pipeline<'a, F> {
     follower: F,
     requests: stream::Fuse<AppendRequests>,
-    /// Number of requests without entries that openraft has created, whether or not they were sent.
-    ///
-    /// openraft matches responses by log position. So it takes a response as the response to such a request too, even
-    /// if that was created later, and would confirm a read with it that began after the follower had responded. A
-    /// response is therefore withheld if this number has changed since its append. A later response covers it.
-    empty_requests: Arc<AtomicU64>,
     calls: FuturesOrdered<BoxFuture<'a, EndedCall>>,
     newest: Option<SentAppend>,
     in_flight_len: usize,
@@ -113,15 +102,9 @@ pub(super) fn send<'a>(
     filter: fn(AppendRequests) -> AppendRequests,
     window: AppendWindow,
 ) -> AppendResults<'a> {
-    let empty_requests = Arc::new(AtomicU64::new(0));
-    let counter = Arc::clone(&empty_requests);
-    let requests = requests.inspect(move |request| {
-        counter.fetch_add(u64::from(request.entries.is_empty()), Ordering::Relaxed);
-    });
     let pipeline = Pipeline {
         follower,
-        requests: filter(requests.boxed()).fuse(),
-        empty_requests,
+        requests: filter(requests).fuse(),
         calls: FuturesOrdered::new(),
         newest: None,
         in_flight_len: 0,
@@ -138,34 +121,26 @@ pub(super) fn send<'a>(
 
 impl<'a, F: Follower<'a>> Pipeline<'a, F> {
     /// Returns the next result, and whether the follower has accepted the whole append.
-    async fn next_result(&mut self) -> Option<(AppendResult, bool)> {
-        loop {
-            let (sent, latency, result) = self.next_response().await?;
-            let appended = match result {
-                Ok(appended) => appended,
-                Err(error) => return Some((Err(error), false)),
-            };
-            self.accepts_pipelining |= appended.accepts_pipelining;
-            if sent.entries > 0 {
-                self.spacing.record(latency, sent.entries);
-                self.window.record(latency, sent.len, self.in_flight_len);
-            }
-            self.in_flight_len -= sent.len;
-            let is_current = sent.empty_requests == self.empty_requests.load(Ordering::Relaxed);
-            let is_complete = match &appended.response {
-                AppendEntriesResponse::Success if is_current => true,
-                AppendEntriesResponse::Success => continue,
-                // The append has overtaken another. openraft would conclude that the follower has lost entries. After
-                // the end of the stream, it sends everything again that has no result.
-                AppendEntriesResponse::Conflict if sent.is_pipelined => return None,
-                AppendEntriesResponse::PartialSuccess(_) if !is_current => return None,
-                _ => false,
-            };
-            let result = appended
-                .response
-                .into_stream_result(sent.previous, sent.last);
-            return Some((Ok(result), is_complete));
+    async fn next_result(&mut self) -> Option<(CallResult, bool)> {
+        let (sent, latency, result) = self.next_response().await?;
+        let appended = match result {
+            Ok(appended) => appended,
+            Err(error) => return Some((Err(error), false)),
+        };
+        self.accepts_pipelining |= appended.accepts_pipelining;
+        if sent.entries > 0 {
+            self.spacing.record(latency, sent.entries);
+            self.window.record(latency, sent.len, self.in_flight_len);
         }
+        self.in_flight_len -= sent.len;
+        let is_complete = match &appended.response {
+            Ok(matching) => *matching == sent.last,
+            // The append has overtaken another. openraft would conclude that the follower has lost entries. After
+            // the end of the stream, it sends everything again that has no result.
+            Err(AppendError::Conflict { .. }) if sent.is_pipelined => return None,
+            Err(_) => false,
+        };
+        Some((Ok(appended.response), is_complete))
     }
 
     /// Sends requests until the oldest call ends. Returns `None` when no request and no call is left.
@@ -211,15 +186,12 @@ impl<'a, F: Follower<'a>> Pipeline<'a, F> {
     }
 
     fn start(&mut self, request: AppendRequest) {
-        let last = request.entries.last().map(|entry| entry.log_id);
         let sent = SentAppend {
-            previous: request.prev_log_id,
-            last: last.or(request.prev_log_id),
+            last: request.last_log_id(),
             entries: request.entries.len(),
             len: request.entries.iter().map(entry_len).sum(),
             is_pipelined: !self.calls.is_empty(),
             at: RaftInstant::now(),
-            empty_requests: self.empty_requests.load(Ordering::Relaxed),
         };
         self.newest = Some(sent);
         self.in_flight_len += sent.len;

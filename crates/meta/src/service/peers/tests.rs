@@ -9,7 +9,7 @@ use cairn_rpc::socket::{connect, listen};
 use cairn_runtime::{Metrics, SystemClock, Tasks};
 use cairn_types::id::{ClusterId, NodeId};
 use openraft::network::{RPCOption, RaftNetworkV2};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -38,7 +38,7 @@ impl Raft for StalledReceiver {
     ) -> Result<Response<raft::HeartbeatResponse>, Status> {
         let beats = request.into_inner().beats.into_iter();
         let answers = beats.map(|_| {
-            let success = append_response(&AppendEntriesResponse::Success);
+            let success = append_response(&Ok(None));
             raft::HeartbeatAnswer {
                 answer: Some(raft::heartbeat_answer::Answer::Response(success)),
             }
@@ -149,9 +149,6 @@ async fn stalled_snapshots_do_not_delay_heartbeats() {
     };
     let option = RPCOption::new(Duration::from_secs(5));
     let answer = peers.member(1, 2).append_entries(heartbeat, option).await;
-    assert!(
-        matches!(answer, Ok(AppendEntriesResponse::Success)),
-        "{answer:?}"
-    );
+    assert!(matches!(answer, Ok(Ok(None))), "{answer:?}");
     tasks.stop_and_join(Duration::from_secs(5)).await;
 }

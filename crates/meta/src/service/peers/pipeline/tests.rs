@@ -8,15 +8,22 @@ use futures::{StreamExt, stream};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use openraft::impls::leader_id_adv::LeaderId;
-use openraft::raft::{AppendEntriesResponse, StreamAppendError};
+use openraft::raft::AppendError;
 
 use super::{AppendRequest, AppendWindow, Appended, Follower, LARGE_APPEND_LEN, RpcError, send};
-use crate::consensus::{Entry, LogId, Proposal, TypeConfig, Vote};
+use crate::consensus::{Entry, LogId, Proposal, Vote};
 use crate::service::peers::unreachable;
 
 const WINDOW_LEN: usize = 16 * LARGE_APPEND_LEN;
 
-type Response = Result<AppendEntriesResponse<TypeConfig>, RpcError>;
+/// Reply of a follower that could be reached.
+enum Reply {
+    Success,
+    Conflict,
+    HigherVote,
+}
+
+type Response = Result<Reply, RpcError>;
 
 /// Follower whose latency in milliseconds and response depend on the index of an append's last entry.
 struct FarFollower {
@@ -32,8 +39,8 @@ impl<'a> Follower<'a> for &'a FarFollower {
         request: AppendRequest,
         is_pipelined: bool,
     ) -> BoxFuture<'a, Result<Appended, RpcError>> {
-        let last = request.entries.last().map(|entry| entry.log_id);
-        let (latency_ms, response) = (self.respond)(last.or(request.prev_log_id).unwrap().index);
+        let last = request.last_log_id();
+        let (latency_ms, response) = (self.respond)(last.unwrap().index);
         let mut calls = self.calls.lock();
         assert!(is_pipelined || calls.0 == 0);
         *calls = (calls.0 + 1, calls.1.max(calls.0 + 1));
@@ -41,8 +48,16 @@ impl<'a> Follower<'a> for &'a FarFollower {
         Box::pin(async move {
             tokio::time::sleep(Duration::from_millis(latency_ms)).await;
             follower.calls.lock().0 -= 1;
+            let response = match response? {
+                Reply::Success => Ok(last),
+                Reply::Conflict => Err(AppendError::Conflict {
+                    log_id: request.prev_log_id.unwrap(),
+                    hint: None,
+                }),
+                Reply::HigherVote => Err(AppendError::HigherVote(Vote::new(2, 2))),
+            };
             Ok(Appended {
-                response: response?,
+                response,
                 accepts_pipelining: follower.accepts_pipelining,
             })
         })
@@ -68,8 +83,8 @@ impl FarFollower {
         let results = send(self, stream::iter(requests).boxed(), identity, window);
         let outlines = results.map(|result| match result {
             Ok(Ok(matching)) => Ok(matching.unwrap().index),
-            Ok(Err(StreamAppendError::Conflict(_))) => Err("conflict"),
-            Ok(Err(StreamAppendError::HigherVote(_))) => Err("higher vote"),
+            Ok(Err(AppendError::Conflict { .. })) => Err("conflict"),
+            Ok(Err(AppendError::HigherVote(_))) => Err("higher vote"),
             Err(_) => Err("failed"),
         });
         outlines.collect().await
@@ -99,7 +114,7 @@ fn appends(count: u64, len: usize) -> Vec<AppendRequest> {
 }
 
 const fn success(latency_ms: u64) -> (u64, Response) {
-    (latency_ms, Ok(AppendEntriesResponse::Success))
+    (latency_ms, Ok(Reply::Success))
 }
 
 fn all(count: u64) -> Vec<Result<u64, &'static str>> {
@@ -146,7 +161,7 @@ async fn nothing_is_reported_after_a_failed_append() {
         _ => success(20),
     });
     let deposed = FarFollower::new(|index| match index {
-        5 => (20, Ok(AppendEntriesResponse::HigherVote(Vote::new(2, 2)))),
+        5 => (20, Ok(Reply::HigherVote)),
         _ => success(20),
     });
     for (follower, failure) in [(lost, "failed"), (full, "failed"), (deposed, "higher vote")] {
@@ -159,20 +174,10 @@ async fn nothing_is_reported_after_a_failed_append() {
 #[tokio::test(start_paused = true)]
 async fn conflict_is_reported_only_if_the_append_cannot_have_overtaken_another() {
     let overtaken = FarFollower::new(|index| match index {
-        5 => (20, Ok(AppendEntriesResponse::Conflict)),
+        5 => (20, Ok(Reply::Conflict)),
         _ => success(20),
     });
     assert_eq!(overtaken.results(appends(9, 10)).await, all(4));
-    let behind = FarFollower::new(|_| (20, Ok(AppendEntriesResponse::Conflict)));
+    let behind = FarFollower::new(|_| (20, Ok(Reply::Conflict)));
     assert_eq!(behind.results(appends(9, 10)).await, [Err("conflict")]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn response_does_not_stand_for_a_later_request_without_entries() {
-    let mut requests = appends(3, 10);
-    requests[2].entries.clear();
-    let follower = FarFollower::new(|_| success(20));
-    // Only the response to the last request reports entry 2.
-    assert_eq!(follower.results(requests).await, all(2));
-    assert_eq!(follower.peak(), 2);
 }
