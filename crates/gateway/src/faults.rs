@@ -125,7 +125,7 @@ impl ActiveRule {
         let limit = selectors.times.unwrap_or(u64::MAX);
         let increment = |reserved| (reserved < limit).then(|| reserved + 1);
         self.reserved
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, increment)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, increment)
             .is_ok()
     }
 }

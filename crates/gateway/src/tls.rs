@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use cairn_remote::tls_algorithms;
 use cairn_runtime::net::TcpStream;
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::rustls::client::verify_server_name;
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
@@ -152,7 +152,7 @@ impl Certificate {
         Ok(Self(Arc::new(CertifiedKey::from_der(
             chain,
             key,
-            &ring::default_provider(),
+            &tls_algorithms(),
         )?)))
     }
 
@@ -180,7 +180,7 @@ impl ServerConfigs {
     }
 
     fn new(certificates: Arc<dyn ResolvesServerCert>) -> Self {
-        let provider = Arc::new(ring::default_provider());
+        let provider = tls_algorithms();
         let mut http_1 = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .expect("the provider supports the default versions")

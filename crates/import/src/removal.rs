@@ -217,7 +217,7 @@ impl Permit {
         let take_one = |left: u64| left.checked_sub(1);
         is_outdated
             || left
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take_one)
+                .try_update(Ordering::Relaxed, Ordering::Relaxed, take_one)
                 .is_ok()
     }
 }

@@ -11,13 +11,23 @@ use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
 use tokio_rustls::rustls::client::{WebPkiServerVerifier, verify_server_name};
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, InvalidMessage, RootCertStore,
-    SignatureScheme, crypto,
+    SignatureScheme,
 };
+
+/// Returns the algorithms of TLS. They include no post-quantum key exchange.
+#[expect(
+    deprecated,
+    reason = "the alternative, AWS-LC, would be a second library for cryptography"
+)]
+pub fn tls_algorithms() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}
 
 /// Returns TLS settings that trust the certificates in `ca_file`, or those of the system if the path is empty.
 /// Blocks while it reads them.
@@ -69,7 +79,7 @@ pub fn tls_config_from_pem(pem: &str) -> io::Result<Arc<ClientConfig>> {
 }
 
 fn trusting(certificates: Vec<CertificateDer<'static>>) -> io::Result<Arc<ClientConfig>> {
-    let config = ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
+    let config = ClientConfig::builder_with_provider(tls_algorithms())
         .with_safe_default_protocol_versions()
         .map_err(io::Error::other)?
         .dangerous()
@@ -120,7 +130,7 @@ impl Verifier {
     fn new(trusted: Vec<CertificateDer<'static>>) -> io::Result<Self> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(trusted.iter().cloned());
-        let provider = Arc::new(crypto::ring::default_provider());
+        let provider = tls_algorithms();
         let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider).build();
         let standard = standard.map_err(|_| io::Error::other("found no CA certificate"))?;
         Ok(Self { standard, trusted })

@@ -170,7 +170,7 @@ fn digits(text: &str, len: usize) -> Option<u16> {
 }
 
 fn timestamp(at: DateTime) -> Option<Timestamp> {
-    let zoned = at.to_zoned(TimeZone::UTC).ok()?;
+    let zoned = at.to_zoned_datetime(TimeZone::UTC).ok()?;
     let millis = zoned.timestamp().as_millisecond();
     Some(Timestamp::from_millis(u64::try_from(millis).unwrap_or(0)))
 }

@@ -21,6 +21,7 @@ use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, REGION, Server};
 use cairn_dev_tests::xml;
+use cairn_remote::tls_algorithms;
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::{Body, Frame};
 use hyper::client::conn::{http1, http2};
@@ -28,7 +29,6 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
@@ -105,7 +105,7 @@ impl HttpsServer {
         for trusted in CertificateDer::pem_slice_iter(certificate.as_bytes()) {
             roots.add(trusted.unwrap()).unwrap();
         }
-        let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let mut config = ClientConfig::builder_with_provider(tls_algorithms())
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_root_certificates(roots)

@@ -91,7 +91,7 @@ impl SigningTime {
 
     /// HTTP date, such as `Fri, 24 May 2013 00:00:00 GMT`.
     pub fn http_date(self) -> String {
-        let zoned = self.0.to_zoned(TimeZone::UTC);
+        let zoned = self.0.to_zoned_datetime(TimeZone::UTC);
         zoned.strftime("%a, %d %b %Y %H:%M:%S GMT").to_string()
     }
 }

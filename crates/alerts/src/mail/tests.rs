@@ -7,8 +7,8 @@ use cairn_config::{Config, Environment};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
-use tokio_rustls::rustls::{ServerConfig, crypto};
 
 use crate::{Channels, Notice, SendError};
 
@@ -57,7 +57,7 @@ impl Script {
         let mut ca_file = tempfile::NamedTempFile::new().unwrap();
         ca_file.write_all(issued.cert.pem().as_bytes()).unwrap();
         let key = PrivatePkcs8KeyDer::from(issued.signing_key.serialize_der());
-        let tls = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
+        let tls = ServerConfig::builder_with_provider(cairn_remote::tls_algorithms())
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()

@@ -120,7 +120,7 @@ fn encode_row(node: &mut Vec<u8>, (key, value): &Row) {
 
 /// Returns the rows of a stored node; `None` if it is malformed.
 fn decode(stored: &[u8]) -> Option<Vec<Row>> {
-    let mut rest = Bytes::from(lz4_flex::decompress_size_prepended(stored).ok()?);
+    let mut rest = Bytes::from(lz4_flex::block::decompress_size_prepended(stored).ok()?);
     let mut rows = Vec::new();
     while !rest.is_empty() {
         let key_len = rest.try_get_u32().ok()? as usize;

@@ -125,10 +125,13 @@ fn may_stand_for_period(point: &Point) -> bool {
 
 fn later_month_ms(time_ms: u64, count: u16) -> Option<u64> {
     let time = Timestamp::from_millisecond(time_ms.try_into().ok()?).ok()?;
-    let first = time.to_zoned(TimeZone::UTC).date().first_of_month();
+    let first = time
+        .to_zoned_datetime(TimeZone::UTC)
+        .date()
+        .first_of_month();
     let months = Span::new().try_months(i64::from(count)).ok()?;
     let later = first.checked_add(months).ok()?;
-    let start = later.to_zoned(TimeZone::UTC).ok()?.timestamp();
+    let start = later.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp();
     start.as_millisecond().try_into().ok()
 }
 

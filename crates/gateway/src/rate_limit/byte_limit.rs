@@ -57,7 +57,7 @@ impl ByteLimit {
     /// Waits until `len` bytes, at most `slice_len`, may pass. Cancel safe: the tokens are then lost.
     pub(super) async fn take(&self, len: u64) {
         let take_spare = |spare: u64| spare.checked_sub(len);
-        let taken = (self.spare).fetch_update(Ordering::SeqCst, Ordering::SeqCst, take_spare);
+        let taken = (self.spare).try_update(Ordering::SeqCst, Ordering::SeqCst, take_spare);
         let wait = match taken {
             Ok(_) => self.backlog(),
             Err(_) => self.borrow(len).await,
@@ -71,11 +71,8 @@ impl ByteLimit {
     async fn borrow(&self, len: u64) -> Duration {
         let now = self.now();
         let next_spare_at = |at_ms| (at_ms <= millis(now)).then(|| millis(now + SPARE_INTERVAL));
-        let turn = (self.next_spare_at_ms).fetch_update(
-            Ordering::Relaxed,
-            Ordering::Relaxed,
-            next_spare_at,
-        );
+        let turn =
+            (self.next_spare_at_ms).try_update(Ordering::Relaxed, Ordering::Relaxed, next_spare_at);
         let spare = turn.map_or(0, |_| self.spare_len());
         let meta = self.meta.with_deadline(now + TOKEN_TIMEOUT);
         match meta.borrow_tokens(&self.name, self.rate, len + spare).await {

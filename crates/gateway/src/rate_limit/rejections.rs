@@ -30,7 +30,7 @@ impl Rejections {
         let extend =
             |end_ms: u64| (end_ms.max(now_ms) + SPACING_MS).min(burst_end_ms + DELAY_MS_MAX);
         let (Ok(before) | Err(before)) =
-            (self.end_ms).fetch_update(Ordering::Relaxed, Ordering::Relaxed, |end_ms| {
+            (self.end_ms).try_update(Ordering::Relaxed, Ordering::Relaxed, |end_ms| {
                 Some(extend(end_ms))
             });
         Duration::from_millis(extend(before).saturating_sub(burst_end_ms))

@@ -204,6 +204,10 @@ fn id_of(ca: &[u8], certificate: &[u8]) -> u64 {
 
 /// Returns the algorithms. AES-128-GCM comes first, because it is the fastest on processors with AES
 /// instructions.
+#[expect(
+    deprecated,
+    reason = "the alternative, AWS-LC, would be a second library for cryptography"
+)]
 pub(super) fn provider() -> CryptoProvider {
     CryptoProvider {
         cipher_suites: vec![

@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
+use cairn_remote::tls_algorithms;
 use rcgen::{KeyPair, PKCS_ED25519, SigningKey};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
-use tokio_rustls::rustls::crypto::ring::default_provider;
 use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 use super::Fixture;
@@ -41,7 +41,7 @@ impl Issuer {
             rcgen::generate_simple_self_signed(["127.0.0.1".into(), "localhost".into()]).unwrap();
         let certificate = NamedTempFile::new().unwrap();
         std::fs::write(&certificate, made.cert.pem()).unwrap();
-        let tls = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        let tls = ServerConfig::builder_with_provider(tls_algorithms())
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()

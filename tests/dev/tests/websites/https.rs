@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::{ports, wait};
-use tokio_rustls::rustls::crypto::ring;
+use cairn_remote::tls_algorithms;
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use super::Site;
@@ -22,7 +22,7 @@ fn visit(
 ) -> io::Result<String> {
     let mut roots = RootCertStore::empty();
     roots.add(certificate.der().clone()).unwrap();
-    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ClientConfig::builder_with_provider(tls_algorithms())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots)

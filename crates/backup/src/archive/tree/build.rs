@@ -190,7 +190,7 @@ fn look_up(stored: &StoredItems, rows: &[u8]) -> Result<Presence, Error> {
         Some(position) => Presence::Stored(position),
         None => Presence::Lacking {
             name,
-            content: lz4_flex::compress_prepend_size(rows).into(),
+            content: lz4_flex::block::compress_prepend_size(rows).into(),
         },
     })
 }

@@ -43,7 +43,7 @@ impl BucketAccess {
         let (bucket, cached) = self.charged_quota()?;
         let now = self.engine.buckets().meta().clock().monotonic();
         let next_query_at = |at_ms| (at_ms <= millis(now)).then(|| millis(now + QUOTA_INTERVAL));
-        let turn = (self.rules().next_quota_query_ms).fetch_update(
+        let turn = (self.rules().next_quota_query_ms).try_update(
             Ordering::Relaxed,
             Ordering::Relaxed,
             next_query_at,

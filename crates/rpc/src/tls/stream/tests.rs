@@ -27,7 +27,7 @@ fn provider() -> Arc<CryptoProvider> {
     let suite = Box::leak(Box::new(Tls13CipherSuite { common, ..*suite }));
     Arc::new(CryptoProvider {
         cipher_suites: vec![SupportedCipherSuite::Tls13(suite)],
-        ..ring::default_provider()
+        ..crate::tls::credentials::provider()
     })
 }
 
