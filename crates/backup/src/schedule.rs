@@ -69,6 +69,8 @@ pub(crate) struct Schedule {
     pub(crate) tasks: Tasks,
     /// Reason why this node could not continue the backup as the leader.
     pub(crate) fault: Mutex<Option<String>>,
+    /// Points that the present retention would not keep, and whose deletion would let the last attempt at a backup fit.
+    pub(crate) points_for_room: Mutex<Vec<u64>>,
     places: SharedPlaces,
     settings: ScheduleSettings,
     agenda: Agenda,
@@ -107,6 +109,7 @@ impl Schedule {
             drills,
             tasks,
             fault: Mutex::default(),
+            points_for_room: Mutex::default(),
             places: places.clone(),
             settings,
             may_delete,
@@ -304,6 +307,7 @@ impl Schedule {
     /// Makes a backup for the requests in `state`, publishes the outcome, and returns whether it has succeeded.
     async fn serve(&self, state: &FullBackup) -> bool {
         let result = Box::pin(self.back_up(state)).await;
+        let shortening_makes_room = !self.points_for_room.lock().is_empty();
         scratch::remove_all(&self.site.local).await;
         let is_full = result.as_ref().is_err_and(run::is_lack_of_space);
         let error = result.err().map(|error| format!("{error:#}"));
@@ -323,6 +327,7 @@ impl Schedule {
             backup.served_ms = state.requested_ms;
             backup.error = error;
             backup.is_full = is_full;
+            backup.shortening_makes_room = is_full && shortening_makes_room;
             Progress::clear(backup);
         });
         has_succeeded

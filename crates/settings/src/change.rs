@@ -309,8 +309,8 @@ impl Keeper {
         }
         let is_lower = is_shorter || new.keep.is_lower_than(old.keep);
         (is_lower && !old.place().is_empty()).then(|| {
-            "existing backups keep their longer retention, unless the place is full: `cairn admin backup prune \
-             --shorten` shows what the new one would delete"
+            "existing backups keep their longer retention: `cairn admin backup prune --shorten` shows what the new one \
+             would delete"
                 .to_owned()
         })
     }

@@ -35,6 +35,8 @@ pub struct FullBackup {
     pub available_bytes: Option<u64>,
     /// Whether the last run has failed because the place is full.
     pub is_full: bool,
+    /// Whether that run would fit without the points that only their own, longer retention keeps.
+    pub shortening_makes_room: bool,
     /// Whether an operator's order to delete points has not ended yet.
     pub is_pruning: bool,
     /// Failure of the last such order.

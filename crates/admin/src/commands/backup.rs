@@ -180,6 +180,7 @@ fn of_everything(
         retention_ms: full.retention_ms,
         keep: full.keep,
         space: full.space,
+        shortening_makes_room: full.shortening_makes_room,
         is_pruning: full.is_pruning,
         pruning_error: full.pruning_error,
         requested_ms: Some(full.requested_ms).filter(|time| *time > 0),

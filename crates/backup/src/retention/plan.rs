@@ -52,7 +52,7 @@ pub(crate) struct Shortening {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Protection {
     None,
-    /// The point is the last but one. It gives way to a full place and to `forget`.
+    /// The point is the last but one. It gives way to `forget`, and after its expiry to a full place.
     Previous,
     Newest,
     /// No later point is as complete and intact.
@@ -156,11 +156,14 @@ impl Plan {
         numbers(self.deletable(Protection::None, |fate| fate.present_expiry_ms))
     }
 
-    /// Returns the points that may give way to a new one in a full place, in the order in which they would expire.
+    /// Returns the expired points that may give way to a new one in a full place, in the order of their expiry.
     pub(crate) fn expendable(&self) -> Vec<u64> {
-        let mut fates = self.deletable(Protection::Previous, |fate| fate.present_expiry_ms);
-        fates.sort_by_key(|fate| (fate.protection, fate.expiry_ms));
-        numbers(fates)
+        self.in_order_of_expiry(|fate| fate.expiry_ms)
+    }
+
+    /// Returns the points that would be expendable if all had the present retention. They need an operator's order.
+    pub(crate) fn expendable_if_shortened(&self) -> Vec<u64> {
+        self.in_order_of_expiry(|fate| fate.present_expiry_ms)
     }
 
     /// Returns the number of points whose own retention has not ended, and outlasts the present one.
@@ -171,6 +174,12 @@ impl Plan {
                 && fate.expiry_ms >= self.now_ms
         };
         self.fates.iter().filter(is_longer).count() as u64
+    }
+
+    fn in_order_of_expiry(&self, expiry_of: fn(&Fate) -> u64) -> Vec<u64> {
+        let mut fates = self.deletable(Protection::Previous, expiry_of);
+        fates.sort_by_key(|fate| (fate.protection, fate.expiry_ms));
+        numbers(fates)
     }
 
     /// Returns the points whose expiry has passed, unless they are locked or have a protection above `overruled`.
@@ -353,11 +362,13 @@ mod tests {
     }
 
     #[test]
-    fn full_place_takes_nothing_that_the_present_retention_or_a_lock_keeps() {
+    fn full_place_takes_nothing_that_a_retention_or_a_lock_keeps() {
         let mut stored = points(6, days(30));
         assert!(plan(&stored, days(30), 5).expendable().is_empty());
         stored[1].locked_until_ms = Some(31 * DAY_MS);
-        assert_eq!(plan(&stored, days(3), 5).expendable(), [0, 2]);
+        let lowered = plan(&stored, days(3), 5);
+        assert!(lowered.expendable().is_empty());
+        assert_eq!(lowered.expendable_if_shortened(), [0, 2]);
     }
 
     #[test]

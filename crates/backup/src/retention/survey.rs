@@ -164,6 +164,17 @@ impl Survey {
         unneeded.map(|volume| volume.len_bytes).sum()
     }
 
+    /// Returns the first of `candidates`, as many as have to go to free `lacking_bytes`; `None` if all are too few.
+    pub(crate) fn first_to_free(&self, candidates: &[u64], lacking_bytes: u64) -> Option<Vec<u64>> {
+        // The files of a failed attempt make no room, because the next one sends them again.
+        let needed_bytes = self.unneeded_bytes(&[]).saturating_add(lacking_bytes);
+        let counts: Vec<usize> = (0..=candidates.len()).collect();
+        let count = counts.partition_point(|count| {
+            self.unneeded_bytes(candidates.split_at(*count).0) < needed_bytes
+        });
+        candidates.get(..count).map(<[u64]>::to_vec)
+    }
+
     pub(crate) fn growth(&self) -> Growth {
         Growth::of(&self.samples)
     }

@@ -116,7 +116,10 @@ async fn damage_without_a_mark_counts_for_all_points_that_share_the_volume() {
         all_ms: 10,
         ..Retention::default()
     };
-    assert_eq!(survey.plan(retention, None, 900).expendable(), [2]);
+    assert_eq!(
+        survey.plan(retention, None, 900).expendable_if_shortened(),
+        [2]
+    );
 }
 
 #[tokio::test]

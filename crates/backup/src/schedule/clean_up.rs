@@ -1,5 +1,5 @@
-//! Deletes points: the expired ones after each attempt at a backup, further ones when the place is full, and those
-//! that an operator has named. Only the task that makes and reads back the backups deletes.
+//! Deletes points: the expired ones after each attempt at a backup, and those that an operator has named.
+//! Only the task that makes and reads back the backups deletes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -85,8 +85,8 @@ impl Schedule {
         self.remove(&mut survey, &due, sweep).await
     }
 
-    /// Deletes points that the present settings would not keep, until the backup that has just failed would fit.
-    /// Returns whether that has deleted a point and freed space.
+    /// Deletes expired points, also overdue ones and the last but one, until the backup that has just failed would fit.
+    /// Returns whether that has deleted a point and freed space. If they are too few, fills `points_for_room`.
     pub(super) async fn make_room(&self, archive: &Archive) -> Result<bool> {
         let attempt = self.site.state();
         let lacking_bytes = attempt
@@ -94,18 +94,15 @@ impl Schedule {
             .saturating_sub(attempt.activity_bytes)
             .max(1);
         let (mut survey, plan) = self.survey(archive).await?;
-        let mut expendable = plan.expendable();
-        // The files of the failed attempt make no room, because the next one sends them again.
-        let leftover_bytes = survey.unneeded_bytes(&[]);
-        let gain = |numbers: &[u64]| survey.unneeded_bytes(numbers) - leftover_bytes;
-        if gain(&expendable) < lacking_bytes || self.deletion_obstacle(&survey).await.is_some() {
+        if self.deletion_obstacle(&survey).await.is_some() {
             return Ok(false);
         }
-        let counts: Vec<usize> = (0..expendable.len()).collect();
-        let count =
-            counts.partition_point(|count| gain(expendable.split_at(*count).0) < lacking_bytes);
-        expendable.truncate(count);
-        tracing::info!(points = ?expendable, "the backup's place is full, so old backups give way");
+        let Some(expendable) = survey.first_to_free(&plan.expendable(), lacking_bytes) else {
+            let proposed = survey.first_to_free(&plan.expendable_if_shortened(), lacking_bytes);
+            *self.points_for_room.lock() = proposed.unwrap_or_default();
+            return Ok(false);
+        };
+        tracing::info!(points = ?expendable, "the backup's place is full, so expired backups give way");
         let used_bytes = survey.used_bytes;
         self.remove(&mut survey, &expendable, Sweep::All).await?;
         let has_deleted = expendable.iter().any(|number| !survey.contains(*number));

@@ -14,12 +14,14 @@ use anyhow::Result;
 use cairn_admin::backup::{BackupRequest, REQUEST_PATH, STATUS_PATH};
 use cairn_admin_api::status::{BackupActivity, ReadBack};
 use cairn_admin_api::units::{Seconds, Size, Time, counted, span};
+use cairn_config::Period;
 use cairn_status::inspect::backup::metadata::{Backup, NO_BACKUP};
 use clap::{Args, Subcommand};
 
 use super::progress::{Progress, Unit};
+use super::steps::Waited;
 use super::wait::WaitArguments;
-use super::{Cli, exit_code, request};
+use super::{Cli, exit_code, report_line, request};
 use crate::text::Text;
 
 /// Options of `cairn admin backup`.
@@ -47,6 +49,9 @@ enum BackupCommand {
     /// With backup.destination, or backup.url on a single server, this sends all that has changed or is damaged there,
     /// and `backup.verify_period` decides whether it is read back. Otherwise it takes a snapshot of the metadata, and
     /// verifies it.
+    ///
+    /// With --wait, a backup that does not fit takes the space of points that only an earlier, longer retention keeps.
+    /// The command lists them first, and requires a confirmation only in a terminal.
     Now(WaitArguments),
     /// Make a backup now, and read all of its files back.
     ///
@@ -69,7 +74,6 @@ enum BackupCommand {
 }
 
 pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
-    let show = async || cli.api.get::<Backup>(STATUS_PATH).await;
     let (wait, is_verify_only) = match &arguments.command {
         Some(BackupCommand::Now(wait)) => (wait, false),
         Some(BackupCommand::Verify(wait)) => (wait, true),
@@ -80,11 +84,36 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
         Some(BackupCommand::Prune(arguments)) => return pruning::prune(cli, arguments),
         Some(BackupCommand::List) => return points::run(cli),
         Some(BackupCommand::Status) | None => {
-            let backup = request(show())?;
+            let backup = request(async || cli.api.get::<Backup>(STATUS_PATH).await)?;
             cli.print(&backup, || backup.text())?;
             return Ok(exit_code(backup.is_sound()));
         }
     };
+    let mut waited = back_up(cli, wait, is_verify_only)?;
+    // The shortfall is an estimate. Each round deletes a point, so the rounds end.
+    while wait.wait && !is_verify_only && !waited.is_timed_out && waited.last.shortening_makes_room
+    {
+        match pruning::make_room(cli, wait.timeout.map(Period::get)) {
+            Ok(true) => waited = back_up(cli, wait, is_verify_only)?,
+            Ok(false) => break,
+            Err(error) => {
+                report_line(&format!("{error:#}"));
+                break;
+            }
+        }
+    }
+    let backup = &waited.last;
+    cli.print(backup, || backup.text())?;
+    let has_failed =
+        backup.request_error.is_some() || backup.log_error.is_some() || !backup.is_sound();
+    Ok(exit_code(
+        !(waited.is_timed_out || (wait.wait && has_failed)),
+    ))
+}
+
+/// Requests a backup, and with `--wait` follows it to its end.
+fn back_up(cli: &Cli, wait: &WaitArguments, is_verify_only: bool) -> Result<Waited<Backup>> {
+    let show = async || cli.api.get::<Backup>(STATUS_PATH).await;
     let body = BackupRequest { is_verify_only };
     let mut begun: Option<Backup> = None;
     let poll = async || {
@@ -101,17 +130,10 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
         begun = Some(requested.clone());
         Ok(requested)
     };
-    let waited = wait.follow("backup", poll, |backup| {
+    wait.follow("backup", poll, |backup| {
         let is_pending = backup.is_requested || backup.is_starting;
         (is_pending && backup.log_error.is_none()).then(|| progress(backup))
-    })?;
-    let backup = &waited.last;
-    cli.print(backup, || backup.text())?;
-    let has_failed =
-        backup.request_error.is_some() || backup.log_error.is_some() || !backup.is_sound();
-    Ok(exit_code(
-        !(waited.is_timed_out || (wait.wait && has_failed)),
-    ))
+    })
 }
 
 impl Text for Backup {

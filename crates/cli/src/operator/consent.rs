@@ -8,7 +8,7 @@ use clap::Args;
 use super::report_line;
 
 /// Options of a command that shows its consequences first.
-#[derive(Debug, Clone, Copy, Args)]
+#[derive(Debug, Clone, Copy, Default, Args)]
 pub(super) struct Consent {
     /// Only show what would happen.
     #[arg(long)]

@@ -1,8 +1,9 @@
-//! `cairn admin backup forget` and `prune`.
+//! `cairn admin backup forget` and `prune`, and the deletion that makes room for `backup now --wait`.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use cairn_admin::backup::STATUS_PATH;
 use cairn_admin_api::backup::{
     PRUNE_PATH, PruneOrder, PruneRequest, PruneReview, REVIEW_PRUNING_PATH,
@@ -12,11 +13,11 @@ use cairn_status::inspect::backup::metadata::Backup;
 use clap::Args;
 use serde::Serialize;
 
-use crate::operator::Cli;
-use crate::operator::consent::Consent;
+use crate::operator::consent::{Consent, is_interactive};
 use crate::operator::progress::{Progress, Unit};
 use crate::operator::steps::Driver;
 use crate::operator::wait::request;
+use crate::operator::{Cli, report_line};
 use crate::text::Table;
 
 /// Arguments of `cairn admin backup forget`.
@@ -52,43 +53,75 @@ struct Report {
 pub(super) fn forget(cli: &Cli, arguments: &ForgetArguments) -> Result<ExitCode> {
     let wanted = PruneRequest {
         forget: arguments.points.clone(),
-        shortens: false,
+        ..PruneRequest::default()
     };
     run(cli, &wanted, arguments.consent)
 }
 
 pub(super) fn prune(cli: &Cli, arguments: &PruneArguments) -> Result<ExitCode> {
     let wanted = PruneRequest {
-        forget: Vec::new(),
         shortens: arguments.shorten,
+        ..PruneRequest::default()
     };
     run(cli, &wanted, arguments.consent)
 }
 
-fn run(cli: &Cli, wanted: &PruneRequest, consent: Consent) -> Result<ExitCode> {
-    let mut report = Report {
-        review: request(async || cli.api.post_slow(REVIEW_PRUNING_PATH, wanted).await)?,
-        is_deleted: false,
-        shortens: wanted.shortens,
+/// Deletes as many points beyond the present retention as the failed backup needs, after a preview on standard error.
+/// Returns whether there were any.
+///
+/// Only a terminal is asked: scripts for earlier releases rely on a lower retention taking effect with their next backup.
+pub(super) fn make_room(cli: &Cli, timeout: Option<Duration>) -> Result<bool> {
+    let wanted = PruneRequest {
+        makes_room: true,
+        ..PruneRequest::default()
     };
+    let report = preview(cli, &wanted)?;
+    if report.review.points.is_empty() {
+        return Ok(false);
+    }
+    report_line(
+        "the place is full, and the backup needs the space of points that the present retention would not keep:",
+    );
+    if is_interactive() {
+        Consent::default().require(&report.text())?;
+    } else {
+        report.text().lines().for_each(report_line);
+    }
+    delete(cli, &report, timeout)?;
+    report_line("deleted these points; backing up again");
+    Ok(true)
+}
+
+fn run(cli: &Cli, wanted: &PruneRequest, consent: Consent) -> Result<ExitCode> {
+    let mut report = preview(cli, wanted)?;
     if !consent.dry_run {
         let review = &report.review;
         if !review.points.is_empty() || (wanted.shortens && review.longer_kept_points > 0) {
             consent.require(&report.text())?;
         }
-        let order = PruneOrder {
-            points: review.points.iter().map(|point| point.number).collect(),
-            shortens_through: review.newest_point.filter(|_| wanted.shortens),
-        };
-        request(async || cli.api.post::<()>(PRUNE_PATH, &order).await)?;
-        await_end(cli)?;
+        delete(cli, &report, None)?;
         report.is_deleted = true;
     }
     cli.print(&report, || report.text())?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn await_end(cli: &Cli) -> Result<()> {
+fn preview(cli: &Cli, wanted: &PruneRequest) -> Result<Report> {
+    Ok(Report {
+        review: request(async || cli.api.post_slow(REVIEW_PRUNING_PATH, wanted).await)?,
+        is_deleted: false,
+        shortens: wanted.shortens,
+    })
+}
+
+/// Orders the deletion that a report describes, and waits for its end.
+fn delete(cli: &Cli, report: &Report, timeout: Option<Duration>) -> Result<()> {
+    let review = &report.review;
+    let order = PruneOrder {
+        points: review.points.iter().map(|point| point.number).collect(),
+        shortens_through: review.newest_point.filter(|_| report.shortens),
+    };
+    request(async || cli.api.post::<()>(PRUNE_PATH, &order).await)?;
     let progress = |backup: &Backup| {
         let note = match backup.activity {
             Some(_) => "waiting for the running backup or check",
@@ -98,10 +131,15 @@ fn await_end(cli: &Cli) -> Result<()> {
         is_pending.then(|| Progress::left(0, Unit::Bytes, note))
     };
     let driver = Driver {
+        timeout,
         shows_first_step: false,
         ..Driver::new("prune")
     };
     let waited = driver.run(async || Ok(cli.api.get(STATUS_PATH).await?), progress)?;
+    ensure!(
+        !waited.is_timed_out,
+        "the deletion has not finished in time, and goes on"
+    );
     match waited.last.pruning_error {
         Some(error) => bail!("the deletion has not finished: {error}"),
         None => Ok(()),

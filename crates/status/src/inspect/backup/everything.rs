@@ -60,7 +60,12 @@ pub fn check_state(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
     if let Some(error) = backup.error.as_ref().filter(|error| !is_reported(error)) {
         let cause = format!("the backup at {place} has failed: {error}");
         let finding = FindingKind::BackupStale.about(Subject::Place(place.clone()), cause);
-        findings.push(if backup.is_full {
+        findings.push(if backup.shortening_makes_room {
+            finding.cure_with(
+                "enlarge the place, or give the existing points the present, shorter retention",
+                "cairn admin backup prune --shorten",
+            )
+        } else if backup.is_full {
             finding.cure(SPACE_CURE)
         } else {
             finding.repeat_cure_with("remove the cause, and make a new backup", BACKUP_COMMAND)
@@ -325,6 +330,22 @@ mod tests {
             assert_eq!(findings.len(), 1, "{text}");
             assert_eq!(findings[0].kind.known(), Some(kind));
             assert!(findings[0].message.contains(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn shortening_is_the_command_for_a_full_place_only_if_it_makes_room() {
+        for expected in [Some("cairn admin backup prune --shorten"), None] {
+            let backup = FullBackup {
+                restorable_ms: Some(1000),
+                error: Some("no space".to_owned()),
+                is_full: true,
+                shortening_makes_room: expected.is_some(),
+                ..FullBackup::default()
+            };
+            let findings = check_state(&backup, 2000);
+            let cure = findings[0].cure.as_ref().unwrap();
+            assert_eq!(cure.command.as_deref(), expected);
         }
     }
 

@@ -93,6 +93,10 @@ pub struct Backup {
     /// Time in milliseconds after which no backup fits into this place; `None` if that is not in sight.
     #[serde(default)]
     pub full_in_ms: Option<u64>,
+    /// Whether the last backup has failed in a full place, and would fit without the points that only their own, longer
+    /// retention keeps.
+    #[serde(default)]
+    pub shortening_makes_room: bool,
     /// Whether an operator's order to delete points has not ended yet.
     #[serde(default)]
     pub is_pruning: bool,

@@ -94,7 +94,7 @@ fn points_keep_their_retention_until_they_are_forgotten_or_shortened() {
 }
 
 #[test]
-fn full_bucket_is_announced_and_only_points_beyond_the_present_retention_make_room() {
+fn full_bucket_is_announced_and_only_an_operator_makes_room_with_unexpired_points() {
     let (_other, target) = one_disk_server("full-backup", &[]);
     run(&target, "bucket create backups", 0);
     let capacity = 9 * MIB / 2;
@@ -126,7 +126,19 @@ fn full_bucket_is_announced_and_only_points_beyond_the_present_retention_make_ro
 
     let changed = run(&server, "config set backup.retention=1ms", 0).to_string();
     assert!(changed.contains("prune --shorten"), "{changed}");
-    run(&server, "backup now --wait", 0);
+    run(&server, "backup now", 0);
+    wait_for_status(&server, |status| {
+        let findings = status["findings"].to_string();
+        findings.contains("the present, shorter retention")
+    });
+    assert!(listed(&server).ends_with(&points));
+
+    let ran = server.admin(&["backup", "now", "--wait", "--json"]);
+    assert_eq!(ran.status.code(), Some(0), "{}{}", ran.stdout, ran.stderr);
+    let is_previewed = ran.stderr.contains(&points[0].to_string());
+    assert!(is_previewed, "{}", ran.stderr);
+    let report: Value = serde_json::from_str(&ran.stdout).unwrap();
+    assert!(report["restorable_ms"].as_u64() > Some(points[3]));
     let left = listed(&server);
     assert!(
         !left.contains(&points[0]) && left.contains(&points[3]),
