@@ -176,8 +176,6 @@ impl Schedule {
         while self.take_over(term).await.is_none() {
             polling::pause(POLL_INTERVAL).await;
         }
-        let is_deleting = self.agenda.current().await.is_deleting;
-        self.lookout.roll.lock().is_suspended = is_deleting;
         tokio::join!(
             Box::pin(self.lookout.keep_looking()),
             Box::pin(self.keep_working())

@@ -1,5 +1,7 @@
 //! Shows what `forget` and `prune` would delete, and accepts the order to delete it.
 
+use std::collections::BTreeSet;
+
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::backup::{PruneOrder, PruneRequest, PruneReview, PrunedPoint};
 use cairn_admin_api::units::Time;
@@ -24,10 +26,15 @@ pub(super) async fn review(
     if let Some(reason) = schedule.deletion_obstacle(&survey).await {
         return Err(refusal(reason));
     }
-    let mut vanished = schedule.lookout.vanished_points();
-    vanished.retain(|number| {
-        !survey.contains(*number) && request.forget.iter().any(|name| is_name_of(name, *number))
-    });
+    let listed: Vec<Fate> = plan
+        .fates
+        .iter()
+        .copied()
+        .filter(|fate| fate.is_listed)
+        .collect();
+    let listed_numbers: BTreeSet<u64> = listed.iter().map(|fate| fate.number).collect();
+    let mut vanished = schedule.site.vanished_points(&listed_numbers);
+    vanished.retain(|number| request.forget.iter().any(|name| is_name_of(name, *number)));
     let mut numbers = match (request.forget.as_slice(), request.shortens) {
         _ if request.makes_room => {
             let proposed = schedule.points_for_room.lock().clone();
@@ -52,15 +59,11 @@ pub(super) async fn review(
         }
     };
     numbers.sort_unstable();
-    let is_listed = |number: &u64| {
-        let mut fates = plan.fates.iter();
-        fates.any(|fate| fate.number == *number && fate.is_listed)
-    };
-    numbers.retain(is_listed);
+    numbers.retain(|number| listed_numbers.contains(number));
     numbers.truncate(POINTS_MAX);
-    let listed = plan.fates.iter().filter(|fate| fate.is_listed);
-    let (deleted, kept): (Vec<_>, Vec<_>) =
-        listed.partition(|fate: &&Fate| numbers.binary_search(&fate.number).is_ok());
+    let (deleted, kept): (Vec<_>, Vec<_>) = listed
+        .iter()
+        .partition(|fate: &&Fate| numbers.binary_search(&fate.number).is_ok());
     let describe = |fate: &&Fate| PrunedPoint {
         number: fate.number,
         time_ms: fate.time_ms,

@@ -144,6 +144,14 @@ impl Survey {
         self.points.contains_key(&number)
     }
 
+    /// Whether a delete marker is on top of a point's file in a place with Object Lock.
+    pub(crate) fn has_delete_marker(&self, number: u64) -> bool {
+        let point = self.points.get(&number);
+        point
+            .and_then(|point| point.file.as_ref())
+            .is_some_and(is_hidden)
+    }
+
     /// Returns the master keys that listed points need, and that this process lacks.
     pub(crate) fn missing_keys(&self) -> BTreeSet<KeyId> {
         let points = self.points.values();

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use super::Site;
+use super::roll::Roll;
 use crate::retention::Shortening;
 
 const RECORD: &str = "backup-agenda";
@@ -44,6 +45,8 @@ pub(super) struct AgendaRecord {
     pub(super) pruning_error: Option<String>,
     /// Last shortening of the retention of existing points. It is not in the place, which may be full.
     pub(super) shortening: Option<Shortening>,
+    /// Points that the place should have. An earlier release drops them before it deletes any.
+    pub(super) roll: Roll,
 }
 
 impl AgendaRecord {
@@ -79,6 +82,7 @@ impl Agenda {
         state.check_requested_ms = stored.check_requested_ms;
         state.served_ms = stored.served_ms;
         stored.show_pruning(state);
+        self.site.roll.lock().clone_from(&stored.roll);
         Ok(())
     }
 
@@ -122,6 +126,7 @@ impl Agenda {
         let written = self.records().put(RECORD, value.into()).await;
         written.context("record the state of the backup in the metadata")?;
         self.site.update(|backup| changed.show_pruning(backup));
+        self.site.roll.lock().clone_from(&changed.roll);
         *stored = changed;
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Deletes points: the expired ones after each attempt at a backup, and those that an operator has named.
 //! Only the task that makes and reads back the backups deletes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -11,9 +11,10 @@ use cairn_admin_api::units::counted;
 use cairn_crypto::KeyId;
 use cairn_runtime::millis;
 
+use super::agenda::AgendaRecord;
 use super::{Depth, Schedule};
 use crate::archive::{Archive, Inventory};
-use crate::retention::{Plan, Protection, Shortening, Survey, Sweep};
+use crate::retention::{Fate, Plan, Protection, Shortening, Survey, Sweep};
 
 const NODES_DIFFER: &str =
     "the metadata nodes have not agreed on [backup]: see `cairn admin status`";
@@ -71,7 +72,7 @@ impl Schedule {
         if let Some(reason) = self.deletion_obstacle(&survey).await {
             tracing::info!(reason, "kept all old backups");
             self.publish_space(&survey).await;
-            return Ok(());
+            return self.update_roll(&survey, |_| {}).await;
         }
         let due = match survey.place_now_ms() {
             Some(_) => plan.expired(),
@@ -141,7 +142,7 @@ impl Schedule {
         }
     }
 
-    /// Publishes the use of the place at the beginning of a term. After a failure, the next backup does that.
+    /// Publishes the use of the place and updates the roll, as a term begins. After a failure, the next backup does that.
     pub(super) async fn measure_place(&self) {
         if self.site.store.is_paused() {
             return;
@@ -149,7 +150,7 @@ impl Schedule {
         let measured = async {
             let (survey, _) = self.survey(&self.site.archive()?).await?;
             self.publish_space(&survey).await;
-            anyhow::Ok(())
+            self.update_roll(&survey, |_| {}).await
         };
         if let Err(error) = measured.await {
             tracing::debug!(%error, "failed to measure the backup's place");
@@ -168,9 +169,6 @@ impl Schedule {
         let unprotected = fates.filter(|fate| fate.protection <= Protection::Previous);
         let mut numbers: Vec<u64> = unprotected.map(|fate| fate.number).collect();
         numbers.retain(|number| ordered.contains(number));
-        let gone = ordered.iter().filter(|number| !survey.contains(**number));
-        let gone: Vec<u64> = gone.copied().collect();
-        self.lookout.roll.lock().release(&gone);
         self.remove(&mut survey, &numbers, Sweep::All).await?;
         tracing::info!(points = ?numbers, "pruned the backup");
         let left = ordered.iter().filter(|number| survey.contains(**number));
@@ -187,15 +185,42 @@ impl Schedule {
     async fn remove(&self, survey: &mut Survey, numbers: &[u64], sweep: Sweep) -> Result<()> {
         // The next leader would sweep all, so the deletion of mere fragments is not recorded.
         let is_deleting = sweep == Sweep::All || !numbers.is_empty();
-        self.agenda
-            .change(|now| now.is_deleting = is_deleting)
-            .await?;
-        self.lookout.roll.lock().release(numbers);
+        self.update_roll(survey, |now| {
+            now.is_deleting = is_deleting;
+            now.roll.release(numbers.iter().copied());
+        })
+        .await?;
         let removed = Box::pin(survey.remove(numbers, sweep)).await;
-        self.lookout.roll.lock().is_suspended = false;
         self.agenda.change(|now| now.is_deleting = false).await?;
         self.publish_space(survey).await;
         Ok(removed?)
+    }
+
+    /// Enters the surveyed points in the roll, except those of an operator's order. Stores `edit` in the same write.
+    async fn update_roll(
+        &self,
+        survey: &Survey,
+        edit: impl FnOnce(&mut AgendaRecord),
+    ) -> Result<()> {
+        let plan = self.plan(survey).await;
+        // An earlier release has expired points with delete markers. Such a point is listed only until its lock ends.
+        let expiry_of = |fate: &Fate| {
+            if survey.has_delete_marker(fate.number) {
+                fate.locked_until_ms.unwrap_or(0)
+            } else {
+                fate.expiry_ms
+            }
+        };
+        let listed = plan.fates.iter().filter(|fate| fate.is_listed);
+        let listed: BTreeMap<u64, u64> =
+            listed.map(|fate| (fate.number, expiry_of(fate))).collect();
+        self.agenda
+            .change(|now| {
+                now.roll.enter(listed, self.site.now_ms());
+                now.roll.release(now.pruning.iter().flatten().copied());
+                edit(now);
+            })
+            .await
     }
 
     /// Whether overdue points go now. Failures follow each other quickly, so only one in each interval counts.

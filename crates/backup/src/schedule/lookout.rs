@@ -15,7 +15,6 @@ use cairn_s3_client::is_key_refusal;
 use tokio::sync::{Mutex, watch};
 
 use super::Site;
-use super::roll::Roll;
 use crate::archive::point::{Dependencies, Point};
 use crate::archive::{Archive, Inventory, KnownSizes};
 use crate::error::Error;
@@ -64,8 +63,6 @@ pub(crate) struct Lookout {
     verify_period: Duration,
     /// Locked during a look, so that an earlier look never publishes after a later one.
     memory: Mutex<Memory>,
-    /// Outlasts `memory`, which a look may discard during a deletion.
-    pub(super) roll: cairn_runtime::Mutex<Roll>,
     tickets: watch::Sender<Tickets>,
 }
 
@@ -103,6 +100,8 @@ struct Memory {
     read_damage: Option<(u64, String)>,
     /// Damaged volumes whose marks the place has refused.
     unmarked: BTreeSet<String>,
+    /// Numbers of the points in the last listing.
+    listed: BTreeSet<u64>,
     sizes: KnownSizes,
     kept: KeptPoints,
     /// Volumes that a drill could not read. They are read back next.
@@ -156,7 +155,6 @@ impl Lookout {
             directory: places.backup_directory(),
             verify_period,
             memory: Mutex::default(),
-            roll: cairn_runtime::Mutex::default(),
             tickets: watch::Sender::default(),
         }
     }
@@ -164,12 +162,6 @@ impl Lookout {
     /// Discards the results of earlier looks, because another leader may have changed the place since.
     pub(super) async fn forget(&self) {
         *self.memory.lock().await = Memory::default();
-        *self.roll.lock() = Roll::default();
-    }
-
-    /// Returns the numbers of the older points that somebody else has deleted during this term.
-    pub(crate) fn vanished_points(&self) -> Vec<u64> {
-        self.roll.lock().vanished()
     }
 
     /// Waits for a look that begins after this call. If the future is dropped, the look goes on.
@@ -291,7 +283,6 @@ impl Lookout {
         };
         if self.site.store.is_paused() {
             *memory = Memory::default();
-            self.roll.lock().enter(&BTreeSet::new());
             return self.publish(&memory);
         }
         if memory.history_ms != Some(archive.history_ms) {
@@ -359,10 +350,7 @@ impl Lookout {
         self.site.store.confirm().await?;
         self.examine_medium().await;
         let numbers = archive.numbers().await?;
-        // With Object Lock, a point that an earlier release has expired may leave the list only later.
-        if archive.versions().await?.is_none() {
-            self.roll.lock().enter(&numbers);
-        }
+        memory.listed.clone_from(&numbers);
         let newest = numbers.last().copied();
         let now = self.site.clock.monotonic();
         let kept = &mut memory.kept;
@@ -474,7 +462,7 @@ impl Lookout {
             let verified_ms = newest.checks.verified_ms(newest.point.volumes());
             verified_ms.or(passed_ms)
         });
-        backup.read_back = newest.map(|newest| self.summarize(&memory.kept, &newest.checks));
+        backup.read_back = newest.map(|newest| self.summarize(memory, &newest.checks));
         backup.archived_file = newest.and_then(|newest| newest.archived_file.clone());
         backup.len_bytes = point.map_or(0, |point| point.len_bytes);
         backup.objects = point.and_then(|point| point.objects);
@@ -506,9 +494,10 @@ impl Lookout {
         backup.older_master_keys = older;
     }
 
-    fn summarize(&self, kept: &KeptPoints, checks: &Checks) -> ReadBack {
+    fn summarize(&self, memory: &Memory, checks: &Checks) -> ReadBack {
+        let kept = &memory.kept;
         let mut damaged_points = kept.damaged();
-        damaged_points.extend(self.vanished_points());
+        damaged_points.extend(self.site.vanished_points(&memory.listed));
         damaged_points.sort_unstable();
         ReadBack {
             points: kept.count(),

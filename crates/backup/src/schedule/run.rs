@@ -131,6 +131,11 @@ impl Schedule {
         LastPoint::record(&self.site.meta, archive, &point).await?;
         let mut checks = archive.checks().await?;
         checks.add_point(&point);
+        if !checks.earlier_doubted_points.is_empty() {
+            let listed = archive.numbers().await?;
+            let doubted = &mut checks.earlier_doubted_points;
+            doubted.retain(|number| listed.contains(number));
+        }
         if mends {
             checks.mending_point = Some(point.number);
         }

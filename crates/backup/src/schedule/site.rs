@@ -1,6 +1,6 @@
 //! Place, metadata and published state, which the schedule, the lookout, the verification and the calls share.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
@@ -12,6 +12,7 @@ use cairn_meta::BackupStore;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Mutex, SharedClock};
 
+use super::roll::Roll;
 use super::{LocalMetadata, ScheduleParts, ScheduleSettings};
 use crate::archive::{Archive, LockUsage};
 use crate::error::Error;
@@ -33,6 +34,8 @@ pub(crate) struct Site {
     pub(super) is_named_by_url: bool,
     /// Expiry of each point of the present history by its number, as of the last attempt at a backup.
     pub(crate) expiries: Mutex<BTreeMap<u64, u64>>,
+    /// Copy of the roll in the agenda.
+    pub(super) roll: Mutex<Roll>,
     lock_usage: LockUsage,
     metrics: Metrics,
     /// Term in which this process writes the backup, and the state of the backup; `None` while it does not.
@@ -60,6 +63,7 @@ impl Site {
             local: parts.local,
             is_named_by_url: settings.is_named_by_url,
             expiries: Mutex::default(),
+            roll: Mutex::default(),
             lock_usage,
             metrics: parts.metrics,
             published: Mutex::default(),
@@ -86,6 +90,11 @@ impl Site {
         Ok(own
             .map(|archive| archive.with_lock_usage(self.lock_usage.clone()))
             .collect())
+    }
+
+    /// Returns the numbers of the older points that somebody else has deleted from a place that has `listed`.
+    pub(crate) fn vanished_points(&self, listed: &BTreeSet<u64>) -> Vec<u64> {
+        self.roll.lock().vanished(listed, self.now_ms())
     }
 
     /// Makes this process the writer of the backup for a term.

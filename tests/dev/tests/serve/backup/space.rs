@@ -94,6 +94,30 @@ fn points_keep_their_retention_until_they_are_forgotten_or_shortened() {
 }
 
 #[test]
+fn point_that_is_deleted_while_the_server_is_off_is_reported_until_it_is_forgotten() {
+    let (scratch, options) = with_backup(1);
+    let server = start_with_objects(&options);
+    let [forgotten, lost, _] = [(); 3].map(|()| back_up_dump(&server));
+    run(&server, &format!("backup forget {forgotten} --yes"), 0);
+    server.kill();
+    let mut points = files(&scratch.path().join("backup"));
+    points.retain(|file| file.ends_with(lost.to_string()));
+    fs::remove_file(&points[0]).unwrap();
+
+    let await_damage = |server: &Server, expected: &[u64]| {
+        wait_for_status(server, |status| {
+            status["full_backup"]["read_back"]["damaged_points"] == serde_json::json!(expected)
+        });
+    };
+    let server = Server::start(&options);
+    await_damage(&server, &[lost]);
+    run(&server, &format!("backup forget {lost} --yes"), 0);
+    await_damage(&server, &[]);
+    server.kill();
+    await_damage(&Server::start(&options), &[]);
+}
+
+#[test]
 fn full_bucket_is_announced_and_only_an_operator_makes_room_with_unexpired_points() {
     let (_other, target) = one_disk_server("full-backup", &[]);
     run(&target, "bucket create backups", 0);
