@@ -20,9 +20,9 @@ pub(super) async fn review(
     require_writer(schedule)?;
     let location = schedule.site.store.location();
     let surveyed = async { schedule.survey(&schedule.open_archive().await?).await };
-    let (survey, plan) = surveyed.await.map_err(|error| {
-        ChangeError::Refused(format!("cannot read the backup at {location}: {error:#}"))
-    })?;
+    let (survey, plan) = surveyed
+        .await
+        .map_err(|error| unreadable(&location, &error))?;
     if let Some(reason) = schedule.deletion_obstacle(&survey).await {
         return Err(refusal(reason));
     }
@@ -116,24 +116,40 @@ fn is_name_of(name: &str, number: u64) -> bool {
 
 /// Returns the error for a name that no point of the present history has.
 async fn unknown_point(schedule: &Schedule, name: &str) -> ChangeError {
-    let site = &schedule.site;
+    let location = schedule.site.store.location();
     let typed = name.escape_debug().to_string();
-    let present_ms = site.archive().ok().map(|present| present.history_ms);
-    for archive in site.archives().await.unwrap_or_default() {
-        let numbers = archive.numbers().await.unwrap_or_default();
-        let has_point = numbers.iter().any(|number| is_name_of(name, *number));
-        if has_point && Some(archive.history_ms) != present_ms {
-            return ChangeError::Refused(format!(
-                "nothing was deleted: point {typed} is of another history, which a copy of the store may still use. To \
-                 free all points of that history, delete the folder {}/{}",
-                site.store.location(),
-                archive.folder()
-            ));
+    match folder_in_other_history(schedule, name).await {
+        Ok(Some(folder)) => ChangeError::Refused(format!(
+            "nothing was deleted: point {typed} is of another history, which a copy of the store may still use. To \
+             free all points of that history, delete the folder {location}/{folder}"
+        )),
+        Ok(None) => ChangeError::NoSuch(format!(
+            "the backup has no point {typed}: give a number or a time from `cairn admin backup list`"
+        )),
+        Err(error) => unreadable(&location, &error),
+    }
+}
+
+/// Returns the folder of the history that has a point with this name; `None` if no other than the present one does.
+async fn folder_in_other_history(
+    schedule: &Schedule,
+    name: &str,
+) -> anyhow::Result<Option<String>> {
+    let present_ms = schedule.site.archive()?.history_ms;
+    for archive in schedule.site.archives().await? {
+        if archive.history_ms == present_ms {
+            continue;
+        }
+        let numbers = archive.numbers().await?;
+        if numbers.iter().any(|number| is_name_of(name, *number)) {
+            return Ok(Some(archive.folder()));
         }
     }
-    ChangeError::NoSuch(format!(
-        "the backup has no point {typed}: give a number or a time from `cairn admin backup list`"
-    ))
+    Ok(None)
+}
+
+fn unreadable(location: &str, error: &anyhow::Error) -> ChangeError {
+    ChangeError::Refused(format!("cannot read the backup at {location}: {error:#}"))
 }
 
 /// Returns the number of the point that `name` names by its number or its time, if that point may be deleted; `None`

@@ -97,8 +97,14 @@ async fn replication_concern(
     destination: &BucketWithSettings,
     plan: &Plan,
 ) -> Result<Option<String>, ChangeError> {
-    let former = replication_of(&saved.settings().await?);
-    let present = replication_of(&destination.settings);
+    // Former rules that cannot be parsed count as having sent nothing.
+    let former = replication_of(&saved.settings().await?).unwrap_or_default();
+    let Some(present) = replication_of(&destination.settings) else {
+        return Ok(Some(format!(
+            "it is not known where {} replicates these files to, because its rules cannot be parsed",
+            plan.to_bucket
+        )));
+    };
     let receivers = Vec::from_iter(new_receivers(&former, &present, plan));
     Ok((!receivers.is_empty()).then(|| {
         format!(
@@ -109,10 +115,12 @@ async fn replication_concern(
     }))
 }
 
-fn replication_of(settings: &BucketSettings) -> Configuration {
-    let document = settings.documents.get(&DocumentKind::Replication);
-    let parsed = document.and_then(|document| parse_replication(document.text()).ok());
-    parsed.unwrap_or_default()
+/// Returns the replication rules of a bucket, which may have none; `None` if its document cannot be parsed.
+fn replication_of(settings: &BucketSettings) -> Option<Configuration> {
+    match settings.documents.get(&DocumentKind::Replication) {
+        Some(document) => parse_replication(document.text()).ok(),
+        None => Some(Configuration::default()),
+    }
 }
 
 /// Returns the ARNs of the buckets to which `present` sends restored keys whose originals `former` did not send there.
