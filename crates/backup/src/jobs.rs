@@ -57,6 +57,13 @@ impl<R: Clone + PartialEq, T: Clone + Send + Sync + 'static> Jobs<R, T> {
         }
     }
 
+    /// Whether a job of this run is running, or has its result.
+    pub(crate) fn has_run(&self, run: u32) -> bool {
+        let now = self.clock.monotonic();
+        let jobs = self.by_run.lock();
+        jobs.get(&run).is_some_and(|job| now < *job.deadline.lock())
+    }
+
     /// Waits for the job of a request, and starts it with `work` unless it exists. `work` gets a counter for the bytes
     /// that it has handled. Cancel safe.
     pub(crate) async fn follow(
@@ -183,8 +190,10 @@ mod tests {
 
         let failing = |_| async { Err(ChangeError::refused("no")) }.boxed();
         jobs.follow(1, &"request", failing).await.unwrap_err();
+        assert!(!jobs.has_run(1));
         let working = |_| async { Ok(5) }.boxed();
         let first = jobs.follow(1, &"request", working).await.unwrap();
+        assert!(jobs.has_run(1));
         let again = jobs.follow(1, &"request", never).await.unwrap();
         assert_eq!([first, again], [JobState::Done(5), JobState::Done(5)]);
     }

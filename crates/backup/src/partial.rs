@@ -101,9 +101,18 @@ impl PartialRestores {
             };
             let number = position.plan.point.to_string();
             let point = self.open(site, Some(&number)).await?;
+            let is_resumed = !self.jobs.has_run(position.cursor.run);
             let work = |pending| {
                 let store = self.store.clone();
-                pass::step(store, point, restore.clone(), position.clone(), pending).boxed()
+                pass::step(
+                    store,
+                    point,
+                    restore.clone(),
+                    position.clone(),
+                    is_resumed,
+                    pending,
+                )
+                .boxed()
             };
             let request = (restore.clone(), position.clone());
             let state = self

@@ -13,6 +13,7 @@ use super::copy::Copier;
 use super::destination::Destination;
 use super::key::KeyRestorer;
 use super::new_bucket::NewBucket;
+use super::readers;
 use super::saved::{Entry, SavedPoint};
 use super::store::{RunningStore, bucket_name};
 
@@ -38,11 +39,14 @@ struct Pass<'a> {
 }
 
 /// Runs the step that begins at `position`, however long its objects take. Counts the copied bytes in `pending_bytes`.
+///
+/// `is_resumed` means that this process has not just run the step before, so the readers may have changed meanwhile.
 pub(super) async fn step(
     store: RunningStore,
     point: Arc<SavedPoint>,
     restore: Restore,
     position: Position,
+    is_resumed: bool,
     pending_bytes: Arc<AtomicU64>,
 ) -> Result<Step, ChangeError> {
     let saved = point.bucket(&bucket_name(&restore.bucket)?).await?;
@@ -60,6 +64,12 @@ pub(super) async fn step(
             // A step of its own, because it can be repeated only while the bucket is empty.
             let new = NewBucket::plan(&store, &saved, plan).await?;
             return new.create(&store).await.map(|()| step);
+        }
+    } else if is_resumed {
+        let name = bucket_name(&plan.to_bucket)?;
+        let present = store.bucket(&name).await?;
+        if let Some(present) = present {
+            Box::pin(readers::check(&store, &saved, &present, &restore, plan)).await?;
         }
     }
     let destination = Destination::open(&store, &saved, &restore, plan).await?;
