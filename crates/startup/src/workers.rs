@@ -130,12 +130,17 @@ impl Clients {
         tasks: &Tasks,
     ) {
         let is_responsible = || Arc::clone(&parts.is_responsible);
+        let settings = Arc::clone(&parts.settings);
+        let may_delete = move || {
+            let settings = Arc::clone(&settings);
+            async move { settings.may_delete_backups().await }
+        };
         let transfers = Transfers::new(
             parts.recoder.clone(),
             self.meta.clone(),
             self.topology.clone(),
             places.tiers.clone(),
-            tier_guard(places, Arc::clone(&parts.settings)),
+            tier_guard(places.shared.tier_guard(), may_delete),
             self.context.metrics.clone(),
         );
         let points = self.backup_points(places, parts.keys.as_ref());
@@ -198,13 +203,18 @@ impl Clients {
 
 /// Returns the check that precedes each change of a cold tier. It refuses deletions while `[backup]` is in doubt, because
 /// this process may then not see the points that need a copy.
-fn tier_guard(places: &Places, settings: Arc<Keeper>) -> TierGuard {
-    let of_marks = places.shared.tier_guard();
+fn tier_guard<F>(
+    of_marks: TierGuard,
+    may_delete: impl Fn() -> F + Send + Sync + 'static,
+) -> TierGuard
+where
+    F: Future<Output = bool> + Send + 'static,
+{
     Arc::new(move |tier, access| {
         let mark_check = of_marks(tier, access);
-        let settings = Arc::clone(&settings);
+        let settings_check = may_delete();
         Box::pin(async move {
-            if access == TierAccess::Delete && !settings.may_delete_backups().await {
+            if access == TierAccess::Delete && !settings_check.await {
                 return Ok(false);
             }
             mark_check.await
@@ -218,5 +228,26 @@ pub(crate) fn patient_limits() -> StragglerLimits {
         min_grace: STRAGGLER_GRACE,
         grace: STRAGGLER_GRACE,
         ..StragglerLimits::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn deletion_in_a_tier_needs_the_mark_and_agreed_backup_settings() {
+        for (access, has_mark, is_agreed, expected) in [
+            (TierAccess::Delete, true, true, true),
+            (TierAccess::Delete, true, false, false),
+            (TierAccess::Delete, false, true, false),
+            (TierAccess::Write, true, false, true),
+            (TierAccess::Write, false, true, false),
+        ] {
+            let of_marks: TierGuard = Arc::new(move |_, _| Box::pin(async move { Ok(has_mark) }));
+            let guard = tier_guard(of_marks, move || std::future::ready(is_agreed));
+            let is_allowed = guard("cold", access).await.unwrap();
+            assert_eq!(is_allowed, expected, "{access:?} {has_mark} {is_agreed}");
+        }
     }
 }
