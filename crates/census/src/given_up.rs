@@ -8,12 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{MetaClient, MutateError, QueryError, WorkRecords};
 use cairn_types::id::{BlobId, GroupId};
+use cairn_types::namespace::Refusal;
 use serde::{Deserialize, Serialize};
 
 use crate::presence::BlobSurvey;
 use crate::survey::Surveyor;
 
 const RECORD: &str = "given-up-blobs";
+
+/// Number of attempts to change the record while others change it too.
+const ATTEMPTS_MAX: usize = 16;
 
 /// Ids of the blobs, in the form in which `cairn admin fsck` lists them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,13 +41,34 @@ impl GivenUp {
         Ok(record.unwrap_or_default())
     }
 
-    /// Replaces the record.
+    /// Changes the record, and returns the result of `edit`. After a simultaneous change, `edit` runs again on that.
     ///
     /// # Errors
-    /// See `WorkRecords::put`.
-    pub async fn store(&self, meta: &MetaClient) -> Result<(), MutateError> {
-        let value = crate::reports::encode(self);
-        WorkRecords::new(meta.clone()).put(RECORD, value).await
+    /// See `WorkRecords::replace`.
+    pub async fn change<T: Send>(
+        meta: &MetaClient,
+        mut edit: impl FnMut(&mut Self) -> T + Send,
+    ) -> Result<T, MutateError> {
+        let records = WorkRecords::new(meta.clone());
+        let mut attempts = 1;
+        loop {
+            let stored = records.get(RECORD).await?.unwrap_or_default();
+            let before: Self = serde_json::from_slice(&stored).unwrap_or_default();
+            let mut record = before.clone();
+            let result = edit(&mut record);
+            if record == before {
+                return Ok(result);
+            }
+            let value = crate::reports::encode(&record);
+            match records.replace(RECORD, stored, value).await {
+                Err(MutateError::Refused(Refusal::TopologyConflict { .. }))
+                    if attempts < ATTEMPTS_MAX =>
+                {
+                    attempts += 1
+                }
+                replaced => return replaced.map(|()| result),
+            }
+        }
     }
 
     /// Whether the blob with this id was given up.
@@ -58,7 +83,7 @@ impl GivenUp {
     pub async fn forget_readable(surveyor: &Surveyor, layout: &Layout) -> Result<(), MutateError> {
         let meta = surveyor.blobs.meta();
         let mut by_group: BTreeMap<GroupId, Vec<BlobId>> = BTreeMap::new();
-        let mut record = Self::load(meta).await?;
+        let record = Self::load(meta).await?;
         for text in &record.blobs {
             if let Ok(blob) = BlobId::parse(text) {
                 by_group.entry(blob.group()).or_default().push(blob);
@@ -75,12 +100,12 @@ impl GivenUp {
         if readable.is_empty() {
             return Ok(());
         }
-        // An operator may have given up more meanwhile.
-        record = Self::load(meta).await?;
-        for blob in readable {
-            record.blobs.remove(&blob.entry.extent.blob.to_string());
-        }
-        record.store(meta).await
+        Self::change(meta, |record| {
+            for blob in &readable {
+                record.blobs.remove(&blob.entry.extent.blob.to_string());
+            }
+        })
+        .await
     }
 
     /// Removes and returns the blobs that are unreadable and given up. Sends no query if all are readable.

@@ -28,6 +28,25 @@ impl WorkRecords {
         self.meta.maintain(put).await
     }
 
+    /// Stores a record if it still has the value `expected`, which is empty for a record that does not exist.
+    ///
+    /// # Errors
+    /// Refused with `TopologyConflict` if the record has another value. Needs `RECORD_REPLACEMENT_VERSION`; otherwise
+    /// like `put`.
+    pub async fn replace(
+        &self,
+        name: &str,
+        expected: Bytes,
+        value: Bytes,
+    ) -> Result<(), MutateError> {
+        let replace = MaintenanceMutation::ReplaceWorkRecord {
+            name: name.to_owned(),
+            expected,
+            value,
+        };
+        self.meta.maintain(replace).await
+    }
+
     /// Returns the value of a record; `None` if the record does not exist.
     ///
     /// # Errors

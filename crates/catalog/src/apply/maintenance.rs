@@ -94,6 +94,15 @@ fn execute<S: Store>(
             put_work_record(context, name, value)?;
             false
         }
+        MaintenanceMutation::ReplaceWorkRecord {
+            name,
+            expected,
+            value,
+        } => {
+            require_work_record(context, name, expected)?;
+            put_work_record(context, name, value)?;
+            false
+        }
         MaintenanceMutation::SetFilled { group, is_filled } => {
             moves::set_filled(context, *group, *is_filled)?
         }
@@ -151,6 +160,19 @@ fn set_control<S: Store>(
         context.put(key::root::controls(), &controls);
     }
     Ok(controls != before)
+}
+
+/// Refuses the command unless a work record has this value. A missing record counts as empty.
+fn require_work_record<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    name: &str,
+    expected: &Bytes,
+) -> Result<(), Error> {
+    let present: Option<WorkRow> = context.get(&key::root::work_record(name))?;
+    if present.map(|row| row.0).unwrap_or_default() != *expected {
+        return Err(conflict("the work record has changed since it was read").into());
+    }
+    Ok(())
 }
 
 /// Stores a work record, or deletes it if `value` is empty.

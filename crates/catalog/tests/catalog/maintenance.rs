@@ -419,6 +419,28 @@ proptest! {
 }
 
 #[test]
+fn work_record_is_replaced_only_while_it_has_the_expected_value() {
+    let mut group = cluster();
+    group.apply_version = 11;
+    for (expected, value, result) in [
+        ("a", "b", Err(conflict())),
+        ("", "a", UNCHANGED),
+        ("", "b", Err(conflict())),
+        ("a", "b", UNCHANGED),
+        ("a", "c", Err(conflict())),
+        ("b", "", UNCHANGED),
+        ("", "c", UNCHANGED),
+    ] {
+        let replace = Change::ReplaceWorkRecord {
+            name: "record".to_owned(),
+            expected: Bytes::from(expected),
+            value: Bytes::from(value),
+        };
+        assert_eq!(change(&mut group, replace), result, "{expected} to {value}");
+    }
+}
+
+#[test]
 fn batch_has_one_epoch_and_all_effects_or_none() {
     let mut group = cluster();
     group.apply_version = 9;

@@ -9,8 +9,8 @@ use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
 use crate::proto;
 use crate::proto::control;
 use crate::proto::maintenance_mutation::{
-    AddDataGroups, Batch, CloseMove, GroupAtEpoch, Kind, OpenMove, RetirePlacementGroups,
-    SetDiskHealth, SetDraining, SetFilled, SetWeight,
+    AddDataGroups, Batch, CloseMove, GroupAtEpoch, Kind, OpenMove, ReplaceWorkRecord,
+    RetirePlacementGroups, SetDiskHealth, SetDraining, SetFilled, SetWeight,
 };
 
 impl From<&MaintenanceMutation> for proto::MaintenanceMutation {
@@ -99,6 +99,15 @@ impl From<&MaintenanceMutation> for proto::MaintenanceMutation {
                 let value = value.clone();
                 Kind::PutWorkRecord(proto::WorkRecord { name, value })
             }
+            MaintenanceMutation::ReplaceWorkRecord {
+                name,
+                expected,
+                value,
+            } => Kind::ReplaceWorkRecord(ReplaceWorkRecord {
+                name: name.clone(),
+                expected: expected.clone(),
+                value: value.clone(),
+            }),
         };
         Self { kind: Some(kind) }
     }
@@ -185,6 +194,11 @@ impl TryFrom<proto::MaintenanceMutation> for MaintenanceMutation {
             Kind::PutWorkRecord(proto::WorkRecord { name, value }) => {
                 Self::PutWorkRecord { name, value }
             }
+            Kind::ReplaceWorkRecord(replace) => Self::ReplaceWorkRecord {
+                name: replace.name,
+                expected: replace.expected,
+                value: replace.value,
+            },
         })
     }
 }

@@ -87,6 +87,11 @@ pub fn maintenance_mutation() -> BoxedStrategy<MaintenanceMutation> {
         }),
         member().prop_map(|(group, epoch, _)| Change::AdvanceGroupEpoch { group, epoch }),
         work_record().prop_map(|WorkRecord { name, value }| Change::PutWorkRecord { name, value }),
+        (work_record(), work_record()).prop_map(|(old, new)| Change::ReplaceWorkRecord {
+            name: new.name,
+            expected: old.value,
+            value: new.value,
+        }),
     ]
     .boxed()
 }

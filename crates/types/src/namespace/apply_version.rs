@@ -68,6 +68,7 @@ use crate::version::NamedVersion;
 /// - completions that take over a held source although some of their parts are no slices
 /// - settings that the store keeps
 /// - limits on bytes per second, and metrics configurations
+/// - the conditional replacement of a work record
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
@@ -186,6 +187,9 @@ pub const BYTE_RATE_VERSION: u32 = 11;
 
 /// Apply version that introduced `DocumentKind::Metrics`.
 pub const METRICS_VERSION: u32 = 11;
+
+/// Apply version that introduced `MaintenanceMutation::ReplaceWorkRecord`.
+pub const RECORD_REPLACEMENT_VERSION: u32 = 11;
 
 /// Apply version from which a version can keep its id or its ETag from a backup.
 const RESTORED_VERSION: u32 = 10;
@@ -406,6 +410,7 @@ const fn version_of_maintenance(mutation: &MaintenanceMutation) -> u32 {
             DATA_GROUPS_VERSION
         }
         MaintenanceMutation::SetControl(Control::Quiet(_)) => QUIET_VERSION,
+        MaintenanceMutation::ReplaceWorkRecord { .. } => RECORD_REPLACEMENT_VERSION,
         _ => MAINTENANCE_VERSION,
     }
 }

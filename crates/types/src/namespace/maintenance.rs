@@ -7,7 +7,7 @@ use crate::id::{DiskId, Epoch, NodeId, PlacementGroupId};
 
 /// Change of the [`Maintenance`](crate::cluster::Maintenance) state or of a work record.
 ///
-/// Except for `PutWorkRecord` and `AddDataGroups`,
+/// Except for `PutWorkRecord`, `ReplaceWorkRecord` and `AddDataGroups`,
 /// a mutation that changes something advances the topology epoch. Times come
 /// from the root group's clock. A mutation that names an unknown disk or group, or an outdated epoch,
 /// is refused with `TopologyConflict`; a value out of range with `Malformed`.
@@ -123,6 +123,15 @@ pub enum MaintenanceMutation {
     PutWorkRecord {
         /// Name of the record.
         name: String,
+        /// New value; an empty value deletes the record.
+        value: Bytes,
+    },
+    /// Like `PutWorkRecord`, but refused with `TopologyConflict` unless the record has the expected value.
+    ReplaceWorkRecord {
+        /// Name of the record.
+        name: String,
+        /// Present value; empty if the record must not exist.
+        expected: Bytes,
         /// New value; an empty value deletes the record.
         value: Bytes,
     },

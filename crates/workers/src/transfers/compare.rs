@@ -277,10 +277,10 @@ async fn forget_given_up(
     if not_lost.is_empty() {
         return Ok(());
     }
-    // An operator may have given up more during the comparison.
-    let mut record = GivenUp::load(meta).await?;
-    record.blobs.retain(|id| !not_lost.contains(id));
-    record.store(meta).await
+    GivenUp::change(meta, |record| {
+        record.blobs.retain(|id| !not_lost.contains(id))
+    })
+    .await
 }
 
 /// Visits all archived versions.

@@ -6,6 +6,7 @@ use cairn_admin_api::ChangeError;
 use cairn_census::GivenUp;
 use cairn_cluster_client::Blobs;
 use cairn_types::id::{BlobId, GroupId};
+use cairn_types::namespace::RECORD_REPLACEMENT_VERSION;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::Admin;
@@ -27,8 +28,8 @@ pub struct GiveUpRequest {
 /// Adds blobs to the record, and removes those that no version refers to any more.
 pub(crate) async fn run(admin: &Admin, request: GiveUpRequest) -> Result<(), ChangeError> {
     let manager = &admin.manager;
-    manager.require_maintenance().await?;
-    let mut record = GivenUp::load(&manager.meta).await?;
+    manager.require_format(RECORD_REPLACEMENT_VERSION).await?;
+    let record = GivenUp::load(&manager.meta).await?;
     let mut by_group: BTreeMap<GroupId, Vec<BlobId>> = BTreeMap::new();
     for text in &record.blobs {
         if let Ok(blob) = BlobId::parse(text) {
@@ -36,23 +37,30 @@ pub(crate) async fn run(admin: &Admin, request: GiveUpRequest) -> Result<(), Cha
         }
     }
     let blobs = Blobs::new(manager.meta.clone());
+    let mut deleted = BTreeSet::new();
     for group in &manager.layout().await?.topology().data_groups {
         let of_group = by_group.remove(group).unwrap_or_default();
         for page in of_group.chunks(PAGE_LEN) {
-            for deleted in blobs.unreferenced(*group, page).await? {
-                record.blobs.remove(&deleted.to_string());
-            }
+            let unreferenced = blobs.unreferenced(*group, page).await?;
+            deleted.extend(unreferenced.iter().map(ToString::to_string));
         }
     }
-    let count = request.blobs.len();
-    record.blobs.extend(request.blobs);
-    if record.blobs.len() > GivenUp::LEN_MAX {
+    let fits = GivenUp::change(&manager.meta, |record| {
+        let mut all: BTreeSet<String> = record.blobs.difference(&deleted).cloned().collect();
+        all.extend(request.blobs.iter().cloned());
+        let fits = all.len() <= GivenUp::LEN_MAX;
+        if fits {
+            record.blobs = all;
+        }
+        fits
+    })
+    .await?;
+    if !fits {
         return Err(ChangeError::Refused(format!(
             "at most {} objects or parts can be given up: delete those without a lock instead",
             GivenUp::LEN_MAX
         )));
     }
-    record.store(&manager.meta).await?;
-    tracing::info!(blobs = count, "gave up lost objects");
+    tracing::info!(blobs = request.blobs.len(), "gave up lost objects");
     Ok(())
 }

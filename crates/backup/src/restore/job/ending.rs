@@ -104,7 +104,7 @@ async fn count_from(blobs: &Blobs, start: BlobId) -> Result<(BlobId, u64)> {
 /// the census and `fsck` then treat them like any other lost blob. Those that an operator had given up stay so.
 async fn give_up(job: &RestoreJob, layout: &Layout, start: BlobId) -> Result<()> {
     let blobs = Blobs::new(job.meta.clone());
-    let mut given_up = GivenUp::load(&job.meta).await?;
+    let given_up = GivenUp::load(&job.meta).await?;
     let mut position = Some(start);
     while let Some(from) = position {
         let (entries, next) = blobs.page(start.group(), from, PAGE_LEN).await?;
@@ -117,17 +117,28 @@ async fn give_up(job: &RestoreJob, layout: &Layout, start: BlobId) -> Result<()>
                     without_shards(layout, entry, now_ms).context("there is no write pool")?;
                 let former = entry.extent.blob.to_string();
                 if given_up.contains(&former) {
-                    given_up.blobs.insert(lost.blob.to_string());
-                    renamed.push(former);
+                    renamed.push((former, lost.blob.to_string()));
                 }
                 replacing.push(replace(&blobs, entry.extent.blob, lost));
             }
-            // The record has both ids until the blobs are replaced.
-            if !renamed.is_empty() {
-                given_up.store(&job.meta).await?;
+            if renamed.is_empty() {
+                try_join_all(replacing).await?;
+                continue;
             }
+            // The record has both ids until the blobs are replaced.
+            GivenUp::change(&job.meta, |record| {
+                for (_, new) in &renamed {
+                    record.blobs.insert(new.clone());
+                }
+            })
+            .await?;
             try_join_all(replacing).await?;
-            given_up.blobs.retain(|blob| !renamed.contains(blob));
+            GivenUp::change(&job.meta, |record| {
+                for (former, _) in &renamed {
+                    record.blobs.remove(former);
+                }
+            })
+            .await?;
         }
         position = next;
     }
