@@ -69,7 +69,8 @@ pub(crate) struct Schedule {
     pub(crate) tasks: Tasks,
     /// Reason why this node could not continue the backup as the leader.
     pub(crate) fault: Mutex<Option<String>>,
-    /// Points that the present retention would not keep, and whose deletion would let the last attempt at a backup fit.
+    /// Points that the present retention would not keep, and whose deletion would make room for the last backup that
+    /// has found the place full.
     pub(crate) points_for_room: Mutex<Vec<u64>>,
     places: SharedPlaces,
     settings: ScheduleSettings,

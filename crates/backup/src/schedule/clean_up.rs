@@ -95,14 +95,17 @@ impl Schedule {
             .saturating_sub(attempt.activity_bytes)
             .max(1);
         let (mut survey, plan) = self.survey(archive).await?;
-        if self.deletion_obstacle(&survey).await.is_some() {
-            return Ok(false);
-        }
-        let Some(expendable) = survey.first_to_free(&plan.expendable(), lacking_bytes) else {
-            let proposed = survey.first_to_free(&plan.expendable_if_shortened(), lacking_bytes);
+        let may_delete = self.deletion_obstacle(&survey).await.is_none();
+        let choose = |candidates: &[u64]| {
+            let chosen = survey.first_to_free(candidates, lacking_bytes);
+            chosen.filter(|_| may_delete)
+        };
+        let Some(expendable) = choose(&plan.expendable()) else {
+            let proposed = choose(&plan.expendable_if_shortened());
             *self.points_for_room.lock() = proposed.unwrap_or_default();
             return Ok(false);
         };
+        self.points_for_room.lock().clear();
         tracing::info!(points = ?expendable, "the backup's place is full, so expired backups give way");
         let used_bytes = survey.used_bytes;
         self.remove(&mut survey, &expendable, Sweep::All).await?;

@@ -41,7 +41,6 @@ impl Schedule {
             tracing::debug!(%error, "failed to finish an interrupted deletion of old backups");
         }
         let mut saved = Box::pin(self.save_and_check(&archive, state)).await;
-        self.points_for_room.lock().clear();
         // The shortfall is an estimate. Each round deletes a point, so the rounds end.
         while saved.as_ref().is_err_and(is_lack_of_space) {
             match Box::pin(self.make_room(&archive)).await {
