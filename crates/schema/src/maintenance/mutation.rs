@@ -123,6 +123,10 @@ fn group_at_epoch(group: PlacementGroupId, epoch: Epoch) -> GroupAtEpoch {
 impl TryFrom<proto::MaintenanceMutation> for MaintenanceMutation {
     type Error = DecodeError;
 
+    #[expect(
+        clippy::too_many_lines,
+        reason = "a flat match with one arm per mutation"
+    )]
     fn try_from(message: proto::MaintenanceMutation) -> Result<Self, DecodeError> {
         let at = |name| Field::new("MaintenanceMutation", name);
         Ok(match at("kind").required(message.kind)? {
