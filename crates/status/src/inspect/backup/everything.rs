@@ -16,6 +16,9 @@ const BACKUP_COMMAND: &str = "cairn admin backup now --wait";
 const SPACE_CURE: &str = "enlarge the place, delete points with `cairn admin backup forget`, or lower backup.retention or \
                           backup.keep and run `cairn admin backup prune --shorten`";
 
+const SHORTENING_CURE: &str = "enlarge the place, or give the existing points the present, shorter retention with \
+                               `cairn admin backup prune --shorten`, which makes enough room";
+
 /// Returns the findings of the status: those of the backup itself, and whether one disk holds all copies.
 pub(crate) fn check(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
     // Without a node that writes the backup, only its location is known.
@@ -61,10 +64,7 @@ pub fn check_state(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
         let cause = format!("the backup at {place} has failed: {error}");
         let finding = FindingKind::BackupStale.about(Subject::Place(place.clone()), cause);
         findings.push(if backup.shortening_makes_room {
-            finding.cure_with(
-                "enlarge the place, or give the existing points the present, shorter retention",
-                "cairn admin backup prune --shorten",
-            )
+            finding.cure(SHORTENING_CURE)
         } else if backup.is_full {
             finding.cure(SPACE_CURE)
         } else {
@@ -334,18 +334,18 @@ mod tests {
     }
 
     #[test]
-    fn shortening_is_the_command_for_a_full_place_only_if_it_makes_room() {
-        for expected in [Some("cairn admin backup prune --shorten"), None] {
+    fn cure_for_a_full_place_depends_on_whether_shortening_makes_room() {
+        for (shortening_makes_room, expected) in [(true, SHORTENING_CURE), (false, SPACE_CURE)] {
             let backup = FullBackup {
                 restorable_ms: Some(1000),
                 error: Some("no space".to_owned()),
                 is_full: true,
-                shortening_makes_room: expected.is_some(),
+                shortening_makes_room,
                 ..FullBackup::default()
             };
             let findings = check_state(&backup, 2000);
             let cure = findings[0].cure.as_ref().unwrap();
-            assert_eq!(cure.command.as_deref(), expected);
+            assert_eq!(cure.action, expected);
         }
     }
 
