@@ -1,5 +1,7 @@
 //! Shows what `forget` and `prune` would delete, and accepts the order to delete it.
 
+use std::collections::BTreeSet;
+
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::backup::{PruneOrder, PruneRequest, PruneReview, PrunedPoint};
 use cairn_admin_api::units::Time;
@@ -18,17 +20,28 @@ pub(super) async fn review(
     require_writer(schedule)?;
     let location = schedule.site.store.location();
     let surveyed = async { schedule.survey(&schedule.open_archive().await?).await };
-    let (survey, plan) = surveyed.await.map_err(|error| {
-        ChangeError::Refused(format!("cannot read the backup at {location}: {error:#}"))
-    })?;
+    let (survey, plan) = surveyed
+        .await
+        .map_err(|error| unreadable(&location, &error))?;
     if let Some(reason) = schedule.deletion_obstacle(&survey).await {
         return Err(refusal(reason));
     }
-    let mut vanished = schedule.lookout.vanished_points();
-    vanished.retain(|number| {
-        !survey.contains(*number) && request.forget.iter().any(|name| is_name_of(name, *number))
-    });
+    let listed: Vec<Fate> = plan
+        .fates
+        .iter()
+        .copied()
+        .filter(|fate| fate.is_listed)
+        .collect();
+    let listed_numbers: BTreeSet<u64> = listed.iter().map(|fate| fate.number).collect();
+    let mut vanished = schedule.site.vanished_points(&listed_numbers);
+    vanished.retain(|number| request.forget.iter().any(|name| is_name_of(name, *number)));
     let mut numbers = match (request.forget.as_slice(), request.shortens) {
+        _ if request.makes_room => {
+            let proposed = schedule.points_for_room.lock().clone();
+            let mut numbers = plan.expendable_if_shortened();
+            numbers.retain(|number| proposed.contains(number));
+            numbers
+        }
         ([], false) => plan.expired(),
         ([], true) => plan.expired_if_shortened(),
         (names, _) => {
@@ -46,15 +59,11 @@ pub(super) async fn review(
         }
     };
     numbers.sort_unstable();
-    let is_listed = |number: &u64| {
-        let mut fates = plan.fates.iter();
-        fates.any(|fate| fate.number == *number && fate.is_listed)
-    };
-    numbers.retain(is_listed);
+    numbers.retain(|number| listed_numbers.contains(number));
     numbers.truncate(POINTS_MAX);
-    let listed = plan.fates.iter().filter(|fate| fate.is_listed);
-    let (deleted, kept): (Vec<_>, Vec<_>) =
-        listed.partition(|fate: &&Fate| numbers.binary_search(&fate.number).is_ok());
+    let (deleted, kept): (Vec<_>, Vec<_>) = listed
+        .iter()
+        .partition(|fate: &&Fate| numbers.binary_search(&fate.number).is_ok());
     let describe = |fate: &&Fate| PrunedPoint {
         number: fate.number,
         time_ms: fate.time_ms,
@@ -107,24 +116,40 @@ fn is_name_of(name: &str, number: u64) -> bool {
 
 /// Returns the error for a name that no point of the present history has.
 async fn unknown_point(schedule: &Schedule, name: &str) -> ChangeError {
-    let site = &schedule.site;
+    let location = schedule.site.store.location();
     let typed = name.escape_debug().to_string();
-    let present_ms = site.archive().ok().map(|present| present.history_ms);
-    for archive in site.archives().await.unwrap_or_default() {
-        let numbers = archive.numbers().await.unwrap_or_default();
-        let has_point = numbers.iter().any(|number| is_name_of(name, *number));
-        if has_point && Some(archive.history_ms) != present_ms {
-            return ChangeError::Refused(format!(
-                "nothing was deleted: point {typed} is of another history, which a copy of the store may still use. To \
-                 free all points of that history, delete the folder {}/{}",
-                site.store.location(),
-                archive.folder()
-            ));
+    match folder_in_other_history(schedule, name).await {
+        Ok(Some(folder)) => ChangeError::Refused(format!(
+            "nothing was deleted: point {typed} is of another history, which a copy of the store may still use. To \
+             free all points of that history, delete the folder {location}/{folder}"
+        )),
+        Ok(None) => ChangeError::NoSuch(format!(
+            "the backup has no point {typed}: give a number or a time from `cairn admin backup list`"
+        )),
+        Err(error) => unreadable(&location, &error),
+    }
+}
+
+/// Returns the folder of the history that has a point with this name; `None` if no other than the present one does.
+async fn folder_in_other_history(
+    schedule: &Schedule,
+    name: &str,
+) -> anyhow::Result<Option<String>> {
+    let present_ms = schedule.site.archive()?.history_ms;
+    for archive in schedule.site.archives().await? {
+        if archive.history_ms == present_ms {
+            continue;
+        }
+        let numbers = archive.numbers().await?;
+        if numbers.iter().any(|number| is_name_of(name, *number)) {
+            return Ok(Some(archive.folder()));
         }
     }
-    ChangeError::NoSuch(format!(
-        "the backup has no point {typed}: give a number or a time from `cairn admin backup list`"
-    ))
+    Ok(None)
+}
+
+fn unreadable(location: &str, error: &anyhow::Error) -> ChangeError {
+    ChangeError::Refused(format!("cannot read the backup at {location}: {error:#}"))
 }
 
 /// Returns the number of the point that `name` names by its number or its time, if that point may be deleted; `None`

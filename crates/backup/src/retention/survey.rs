@@ -144,6 +144,14 @@ impl Survey {
         self.points.contains_key(&number)
     }
 
+    /// Whether a delete marker is on top of a point's file in a place with Object Lock.
+    pub(crate) fn has_delete_marker(&self, number: u64) -> bool {
+        let point = self.points.get(&number);
+        point
+            .and_then(|point| point.file.as_ref())
+            .is_some_and(is_hidden)
+    }
+
     /// Returns the master keys that listed points need, and that this process lacks.
     pub(crate) fn missing_keys(&self) -> BTreeSet<KeyId> {
         let points = self.points.values();
@@ -162,6 +170,17 @@ impl Survey {
         let volumes = self.volumes.values().filter(|volume| !volume.is_locked);
         let unneeded = volumes.filter(|volume| !volume.holders.iter().any(stays));
         unneeded.map(|volume| volume.len_bytes).sum()
+    }
+
+    /// Returns the first of `candidates`, as many as have to go to free `lacking_bytes`; `None` if all are too few.
+    pub(crate) fn first_to_free(&self, candidates: &[u64], lacking_bytes: u64) -> Option<Vec<u64>> {
+        // The files of a failed attempt make no room, because the next one sends them again.
+        let needed_bytes = self.unneeded_bytes(&[]).saturating_add(lacking_bytes);
+        let counts: Vec<usize> = (0..=candidates.len()).collect();
+        let count = counts.partition_point(|count| {
+            self.unneeded_bytes(candidates.split_at(*count).0) < needed_bytes
+        });
+        candidates.get(..count).map(<[u64]>::to_vec)
     }
 
     pub(crate) fn growth(&self) -> Growth {
