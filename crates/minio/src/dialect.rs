@@ -8,6 +8,7 @@ mod actions;
 mod anonymous;
 mod bucket;
 mod budget;
+mod closing;
 mod conditions;
 mod resources;
 mod source;
@@ -22,6 +23,7 @@ use serde_json::{Value, json};
 pub use anonymous::{adds_no_statement, has_translated_grant, is_failed_withdrawal, policy_for_mc};
 pub use bucket::{is_bucket_policy, translate_bucket_policy};
 use budget::Budget;
+pub use closing::leaves_public_grant;
 use source::{Changes, Statement};
 pub use source::{TranslateError, normalize};
 

@@ -241,6 +241,12 @@ impl Compatibility {
         self.client.may_be_mc
     }
 
+    /// Whether the client gets an error if `mc anonymous set none` leaves any other public grant. Other
+    /// programs on MinIO's SDK for Go may send the same request to keep a bucket public.
+    pub const fn reports_remaining_public_grants(self) -> bool {
+        self.client.has_version_of_mc
+    }
+
     /// Whether deleting a missing version succeeds if its id is another server's. In an imported
     /// bucket, such a deletion may be the repetition of one that has succeeded.
     pub const fn accepts_missing_foreign_versions(self) -> bool {

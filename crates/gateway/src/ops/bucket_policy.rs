@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cairn_identity::Directory;
 use cairn_minio::dialect::{
-    adds_no_statement, is_bucket_policy, is_failed_withdrawal, policy_for_mc,
+    adds_no_statement, is_bucket_policy, is_failed_withdrawal, leaves_public_grant, policy_for_mc,
 };
 use cairn_policy::policy::{Attachment, NamedPrincipal, Policy, PolicyError};
 use cairn_policy::{AccountNumber, Arn, CanonicalId};
@@ -25,6 +25,10 @@ use crate::request_body::RequestBody;
 
 const STAYS_PUBLIC: &str = "The policy was stored, but the bucket stays public: `mc anonymous set` cannot withdraw its \
                             imported grants. Run `cairn admin bucket private BUCKET`, or edit the policy in the console.";
+
+const GRANT_STAYS_PUBLIC: &str = "The policy was stored, but another of its statements still allows public access: `mc anonymous \
+                                  set` withdraws only its own grants, for exactly the given prefix. Run `cairn admin bucket \
+                                  private BUCKET`, or edit the policy.";
 
 const ACL_STAYS_PUBLIC: &str = "The policy was changed, but the bucket stays public through its ACL, which `mc anonymous set` \
                                 cannot withdraw. Run `cairn admin bucket private BUCKET`, or set the ACL `private`.";
@@ -67,7 +71,7 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     }
     let engine = context.engine();
     engine.buckets().require_format(policy.min_format()).await?;
-    let failure = withdrawal_failure(context, Some((text.as_str(), &policy))).await?;
+    let failure = withdrawal_failure(context, Some((&input.bucket, text.as_str(), &policy))).await?;
     let index = bucket_settings::change(context, |rules| {
         let checked = rules.public_access.check_policy(&policy);
         checked.map_err(|_| ApiError::from(Code::AccessDenied))?;
@@ -106,10 +110,10 @@ pub(super) async fn status(context: OperationContext<'_>) -> OperationResult {
 }
 
 /// Returns the error's message if `mc` would report success for a withdrawal after which the bucket stays public. `sent`
-/// is the new policy with its text, or `None` for a deletion.
+/// is the bucket with the text and the parsed form of its new policy, or `None` for a deletion.
 async fn withdrawal_failure(
     context: OperationContext<'_>,
-    sent: Option<(&str, &Policy)>,
+    sent: Option<(&BucketName, &str, &Policy)>,
 ) -> Result<Option<&'static str>, ApiError> {
     if !context.compatibility().reports_failed_withdrawals() {
         return Ok(None);
@@ -117,17 +121,24 @@ async fn withdrawal_failure(
     let current = bucket_settings::read(context).await?;
     let stored = current.value.settings.policy.as_ref();
     let stored = stored.map(|policy| String::from_utf8_lossy(policy.text.text()));
+    let rules = context.bucket_access()?.rules();
+    let reports_grants = context.compatibility().reports_remaining_public_grants()
+        && !rules.public_access.restrict_public_buckets;
     let closes_policy = match (sent, stored.as_deref()) {
         (None, _) => true,
         (Some(_), None) => false,
-        (Some((text, _)), Some(stored)) if is_failed_withdrawal(stored, text) => {
+        (Some((_, text, _)), Some(stored)) if is_failed_withdrawal(stored, text) => {
             return Ok(Some(STAYS_PUBLIC));
         }
-        (Some((text, policy)), Some(stored)) => {
+        (Some((bucket, text, _)), Some(stored))
+            if reports_grants && leaves_public_grant(stored, text, bucket) =>
+        {
+            return Ok(Some(GRANT_STAYS_PUBLIC));
+        }
+        (Some((_, text, policy)), Some(stored)) => {
             !policy.is_public() && adds_no_statement(stored, text)
         }
     };
-    let rules = context.bucket_access()?.rules();
     let has_public_acl = rules.ownership.has_acls()
         && rules.acl.is_public()
         && !rules.public_access.ignore_public_acls;

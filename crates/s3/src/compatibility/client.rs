@@ -17,6 +17,8 @@ pub(super) struct Client {
     pub(super) is_minio_sdk: bool,
     /// Program that adds its name to that of MinIO's SDK for Go. `mc` adds the name of its file, which can be any.
     pub(super) may_be_mc: bool,
+    /// Such a program with a version in the form of `mc`'s: `RELEASE` or `DEVELOPMENT`, and anything after it.
+    pub(super) has_version_of_mc: bool,
     /// Mountpoint for Amazon S3.
     pub(super) is_mountpoint: bool,
     /// Import of a Cairn.
@@ -33,11 +35,18 @@ impl Client {
         Self {
             is_minio_sdk: first.as_bytes().starts_with(b"MinIO "),
             may_be_mc: names_program_after_go_sdk(first),
+            has_version_of_mc: names_program_after_go_sdk(first) && ends_with_version_of_mc(first),
             is_mountpoint: texts().flatten().any(|text| text.contains("mountpoint-s3"))
                 && texts().all(|text| text.is_some()),
             is_import: first == IMPORT_USER_AGENT,
         }
     }
+}
+
+fn ends_with_version_of_mc(value: &HeaderValue) -> bool {
+    let mut parts = value.as_bytes().rsplit(|byte| *byte == b'/');
+    let version = parts.next().unwrap_or_default();
+    version.starts_with(b"RELEASE") || version.starts_with(b"DEVELOPMENT")
 }
 
 fn names_program_after_go_sdk(value: &HeaderValue) -> bool {
