@@ -85,18 +85,17 @@ impl Pass<'_> {
         })
     }
 
-    /// Removes the differences between both sides.
-    pub(crate) async fn apply(&mut self, mut snapshot: Snapshot) {
+    /// Removes the differences between both sides. `earlier` is the last inventory that an earlier pass has read.
+    pub(crate) async fn apply(&mut self, snapshot: &mut Snapshot, earlier: Option<&Inventory>) {
         self.claim(&mut snapshot.buckets).await;
         self.claim(&mut snapshot.accesses).await;
         let Snapshot {
             inventory,
             buckets,
             accesses,
-        } = &snapshot;
+        } = &*snapshot;
         let Some(inventory) = inventory else {
-            self.report_outage(buckets).await;
-            self.report_outage(accesses).await;
+            self.report_outage(snapshot, earlier).await;
             return;
         };
         let options = self.options;
@@ -145,13 +144,27 @@ impl Pass<'_> {
         }
     }
 
-    async fn report_outage<S: Spec>(&mut self, resources: &[Rc<Resource<S>>]) {
-        for resource in resources {
-            if is_served(self.options, resource) {
-                let problem = Some(Problem::store_unavailable());
-                self.report(resource, resource.status.clone(), problem)
-                    .await;
-            }
+    /// Reports that Cairn is unavailable. The `earlier` inventory shows which accesses wait for a revocation.
+    async fn report_outage(&mut self, snapshot: &Snapshot, earlier: Option<&Inventory>) {
+        let options = self.options;
+        let names = self.names;
+        let buckets = snapshot.buckets.iter().map(Rc::as_ref);
+        let accesses = snapshot.accesses.iter().map(Rc::as_ref);
+        let plan = earlier.map(|inventory| {
+            Plan::new(options, names, inventory, buckets.clone(), accesses.clone())
+        });
+        for resource in buckets.filter(|one| is_served(options, one)) {
+            let problem = Problem::store_unavailable();
+            self.report(resource, resource.status.clone(), Some(problem))
+                .await;
+        }
+        for resource in accesses.filter(|one| is_served(options, one)) {
+            let problem = match &plan {
+                Some(plan) if plan.revokes_from(resource) => Problem::revocation_pending(),
+                _ => Problem::store_unavailable(),
+            };
+            self.report(resource, resource.status.clone(), Some(problem))
+                .await;
         }
     }
 

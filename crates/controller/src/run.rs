@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use cairn_provisioning::managed::Inventory;
 use cairn_runtime::SystemClock;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::net::TcpListener;
@@ -106,6 +107,7 @@ impl Passes<'_> {
         let names = Names::new(&self.options.name, &cluster_id);
         let interval = Interval::Pause(self.options.interval);
         let mut job = Job::new("apply resources", interval, NoGroups, DiskNeed::None);
+        let mut last_inventory: Option<Inventory> = None;
         for number in 0..u64::MAX {
             let _run = job.due_or(next_change(cache)).await;
             let mut progress = Progress::default();
@@ -126,8 +128,9 @@ impl Passes<'_> {
                     .as_ref()
                     .is_some_and(|read| read.inventory.is_some()),
             );
-            if let Some(snapshot) = snapshot {
-                Box::pin(pass.apply(snapshot)).await;
+            if let Some(mut snapshot) = snapshot {
+                Box::pin(pass.apply(&mut snapshot, last_inventory.as_ref())).await;
+                last_inventory = snapshot.inventory.or(last_inventory);
             }
             let failures = pass.progress.failures;
             self.log(failures);

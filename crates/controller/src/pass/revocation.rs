@@ -34,7 +34,7 @@ impl Pass<'_> {
             self.progress.unrevoked_buckets.extend(buckets);
             self.progress
                 .revocations
-                .insert(principal, Problem::store_unavailable());
+                .insert(principal, Problem::revocation_pending());
         }
     }
 

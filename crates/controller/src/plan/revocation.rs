@@ -32,6 +32,13 @@ impl Plan<'_> {
         principals.chain(buckets).collect()
     }
 
+    /// Whether one of the revocations concerns the user or the role of an access.
+    pub(crate) fn revokes_from(&self, resource: &Resource<Access>) -> bool {
+        let names = self.names.principals(&resource.metadata);
+        let mut held = names.iter().filter_map(|name| self.principal(name));
+        held.any(|principal| self.reduce(principal).is_some())
+    }
+
     /// Returns the buckets that an access still reaches after the revocations.
     pub(crate) fn remaining_buckets(&self, resource: &Resource<Access>) -> Vec<String> {
         let mut buckets = Vec::new();

@@ -235,8 +235,10 @@ fn withdrawn_consent_ends_a_grant_even_if_both_resources_are_invalid() {
         Some(Reason::InvalidSpec)
     );
     assert!(world.plan().revocations().is_empty());
+    assert!(!world.plan().revokes_from(&world.accesses[0]));
     for (spec, expected) in [(shared("read"), vec![Level::Read]), (json!({}), vec![])] {
         world.buckets = vec![resource("web/photos", with(spec, "unknown", json!(1)))];
+        assert!(world.plan().revokes_from(&world.accesses[0]));
         let principal = world.reduced();
         let levels: Vec<Level> = principal.grants.iter().map(|grant| grant.level).collect();
         assert_eq!(levels, expected);

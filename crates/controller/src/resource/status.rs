@@ -80,6 +80,7 @@ pub(crate) enum Reason {
     PodIdentityDisabled,
     ServiceAccountNotFound,
     AccessEnded,
+    RevocationPending,
 }
 
 /// Obstacle to a resource's readiness.
@@ -109,6 +110,13 @@ impl Problem {
             "the name {name} belongs to somebody else: create the resource again with another spec.bucketName"
         );
         Self::new(Reason::BucketNameTaken, message)
+    }
+
+    pub(crate) fn revocation_pending() -> Self {
+        Self::new(
+            Reason::RevocationPending,
+            "this access may still have rights or keys that must end: the request to Cairn failed, and is repeated; if this lasts, the administrator finds the cause in the controller's log",
+        )
     }
 
     pub(crate) fn store_unavailable() -> Self {
@@ -287,5 +295,14 @@ mod tests {
         let events = concluded(&ready, 2, outage).events_since(&ready);
         assert_eq!(events[0].reason, "StoreUnavailable");
         assert!(events[0].is_warning);
+    }
+
+    #[test]
+    fn pending_revocation_shows_even_on_a_resource_that_was_ready() {
+        let ready = concluded(&Status::default(), 1, None);
+        let pending = concluded(&ready, 1, Some(Problem::revocation_pending()));
+        assert!(!pending.is_ready(1));
+        assert_eq!(pending.events_since(&ready)[0].reason, "RevocationPending");
+        assert!(concluded(&pending, 1, None).is_ready(1));
     }
 }

@@ -121,6 +121,7 @@ class Outages(ControllerTest):
         self.controller.to_store.behavior = fail_reductions(503)
         self.web.change(BUCKET, "photos", shareWith=[{"namespace": self.shop.name}])
         self.web.wait(BUCKET, "photos", "StoreUnavailable")
+        self.shop.wait(ACCESS, "app", "RevocationPending")
         self.assertEqual(guest.write(), "OK")
 
         self.controller.to_store.behavior = fail_reductions(409)
@@ -128,6 +129,21 @@ class Outages(ControllerTest):
         self.assertEqual(guest.write(), "InvalidAccessKeyId")
         self.assertIn("the access has ended", str(self.shop.wait(ACCESS, "app", "BucketNotShared")))
         self.assertIn(("Warning", "AccessEnded"), self.shop.events(ACCESS, "app"))
+
+    def test_guest_sees_a_revocation_that_waits_for_the_store(self) -> None:
+        self.controller.deploy()
+        self.web.create(BUCKET, "photos", shareWith=[{"namespace": self.shop.name, "access": "write"}])
+        self.shop.create(ACCESS, "app", buckets=[WRITE_PHOTOS[0] | {"namespace": self.web.name}])
+        guest = self.shop.application("app")
+        self.controller.wait_for_pass()
+
+        self.controller.to_store.behavior = lambda _call, _forward: None
+        self.web.change(BUCKET, "photos", shareWith=[{"namespace": self.shop.name}])
+        self.shop.wait(ACCESS, "app", "RevocationPending")
+
+        self.controller.to_store.behavior = faithful
+        self.shop.wait(ACCESS, "app", "BucketNotShared")
+        self.assertEqual(guest.write(), "AccessDenied")
 
     def test_work_waits_for_a_store_that_is_away(self) -> None:
         self.controller.deploy()
