@@ -8,7 +8,7 @@ mod forecast;
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use cairn_cluster_client::shards::DiskSummary;
 use cairn_cluster_client::topology::Layout;
@@ -188,10 +188,25 @@ pub fn drain_plan(
     leaving: &[DiskId],
     is_usable: impl Fn(DiskId) -> bool,
 ) -> Result<Vec<PlannedMove>, NoReplacement> {
+    drain_plan_without(layout, usage, leaving, &BTreeSet::new(), is_usable)
+}
+
+/// Returns the [`drain_plan`] for all placement groups except the `skipped` ones.
+///
+/// # Errors
+/// The first member without a place.
+pub fn drain_plan_without(
+    layout: &Layout,
+    usage: &Usage,
+    leaving: &[DiskId],
+    skipped: &BTreeSet<PlacementGroupId>,
+    is_usable: impl Fn(DiskId) -> bool,
+) -> Result<Vec<PlannedMove>, NoReplacement> {
     let is_leaving = |disk: DiskId| leaving.contains(&disk) || layout.condition(disk).is_draining();
     let mut forecast = Forecast::new(layout, usage, leaving, &is_usable);
     forecast.may_wait = true;
     let mut groups: Vec<&PlacementGroup> = layout.topology().placement_groups.iter().collect();
+    groups.retain(|group| !skipped.contains(&group.id));
     // The largest groups are the hardest to fit.
     groups.sort_by_key(|group| std::cmp::Reverse(usage.member_bytes(group.id)));
     let mut moves = Vec::new();

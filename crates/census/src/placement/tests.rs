@@ -14,7 +14,7 @@ use cairn_types::time::Timestamp;
 
 use super::{
     DiskHealth, DiskId, DiskUsage, Layout, NoReplacement, PlacementGroup, PlacementGroupId,
-    PlannedMove, Profile, Replacer, Usage, balance, drain_plan, weakened_groups,
+    PlannedMove, Profile, Replacer, Usage, balance, drain_plan, drain_plan_without, weakened_groups,
 };
 
 const MIB: u64 = 1 << 20;
@@ -534,4 +534,18 @@ fn members_move_only_to_disks_of_the_class_of_their_pool() {
             assert_eq!(targets, BTreeSet::from([new[1]]));
         }
     }
+}
+
+#[test]
+fn skipped_groups_need_no_place() {
+    let cluster = Simulation::filled("4+2", (6, 1), 0, 1);
+    let leaving = [cluster.disks()[0]];
+    let plan = |skipped: &BTreeSet<PlacementGroupId>| {
+        drain_plan_without(&cluster.layout(), &cluster.usage(), &leaving, skipped, |_| true)
+    };
+    let groups = cluster.topology.placement_groups.iter();
+    let mut skipped: BTreeSet<_> = groups.map(|group| group.id).collect();
+    assert_eq!(plan(&skipped), Ok(Vec::new()));
+    skipped.pop_first();
+    assert!(matches!(plan(&skipped), Err(NoReplacement::Disks { .. })));
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::{ClusterStatus, GroupStatus, NodeRole, NodeState, Survival, Writes};
-use cairn_census::placement::{PlannedMove, drain_plan};
+use cairn_census::placement::{PlannedMove, drain_plan_without};
 use cairn_census::schedule::{Job, parallelism};
 use cairn_cluster_client::Blobs;
 use cairn_cluster_client::topology::Layout;
@@ -97,21 +97,19 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
     usage.disks.retain(|disk, _| remains(*disk));
     let disks = layout.topology().disks.iter().map(|disk| disk.id);
     let leaving: Vec<DiskId> = disks.filter(|disk| !remains(*disk)).collect();
-    let plan = drain_plan(layout, &usage, &leaving, |disk| present.is_usable(disk));
+    let blobs = Blobs::new(manager.meta.clone());
+    let emptied = survival::emptied_groups(layout, &blobs).await;
+    let is_usable = |disk| present.is_usable(disk);
+    let plan = drain_plan_without(layout, &usage, &leaving, &emptied, is_usable);
+    let mut rebuilds = jobs(layout, plan.as_deref().unwrap_or_default(), &remains);
+    rebuilds.retain(|job| !emptied.contains(&job.group));
 
     let lost_meta_nodes: Vec<String> = lost
         .meta_nodes
         .iter()
         .map(|node| node.name.clone())
         .collect();
-    let lost_disks = lost
-        .disks
-        .iter()
-        .filter_map(|disk| Some(&status.server.as_ref()?.directory_of(*disk)?.path));
-    let lost_directories: BTreeSet<&str> = lost_disks
-        .chain(&lost.meta_directories)
-        .map(String::as_str)
-        .collect();
+    let lost_directories = lost_directories(&status, &lost);
     let groups = status.groups.iter();
     let groups_without_majority: Vec<u16> = groups
         .filter(|group| match &status.server {
@@ -131,7 +129,6 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
         .collect();
     let writes = predict(StorageClass::Standard);
     let assumed = status_without(status.clone(), &lost, &lost_directories);
-    let blobs = Blobs::new(manager.meta.clone());
     let mut working = lost.disks.clone();
     working.retain(|disk| present.usage.disks.contains_key(disk));
     let after = survival::predict(&assumed, layout, present.census.clone(), &working, &blobs);
@@ -148,7 +145,7 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
         writes,
         class_writes,
         expected_rate: expected_rate(
-            &jobs(layout, plan.as_deref().unwrap_or_default(), &remains),
+            &rebuilds,
             present.report.member_bytes_per_second,
             &present.read_rates,
         ),
@@ -172,6 +169,18 @@ fn with_meta_nodes_of_zones(status: &ClusterStatus, names: Vec<String>) -> Vec<S
         }
     }
     all
+}
+
+/// Returns the paths of the lost directories of a single server.
+fn lost_directories<'a>(status: &'a ClusterStatus, lost: &'a Losses) -> BTreeSet<&'a str> {
+    let of_disks = lost
+        .disks
+        .iter()
+        .filter_map(|disk| Some(&status.server.as_ref()?.directory_of(*disk)?.path));
+    of_disks
+        .chain(&lost.meta_directories)
+        .map(String::as_str)
+        .collect()
 }
 
 /// Returns the further directories that the failure of the physical disks below the `lost` ones would affect.

@@ -90,6 +90,46 @@ pub fn predict<'a>(
     })
 }
 
+/// Returns the placement groups of the pools that neither take new objects nor have any. A pool that cannot be
+/// checked in time is taken to have objects.
+pub fn emptied_groups<'a>(
+    layout: &'a Layout,
+    blobs: &'a Blobs,
+) -> BoxFuture<'a, BTreeSet<PlacementGroupId>> {
+    Box::pin(async move {
+        let topology = layout.topology();
+        let written = layout.written_pools();
+        let mut emptied = BTreeSet::new();
+        let checking = async {
+            for pool in &topology.pools {
+                // A fallback takes new objects whenever too many disks are missing.
+                if written.contains(&pool.id) || pool.is_fallback {
+                    continue;
+                }
+                let groups: Vec<PlacementGroupId> = (topology.placement_groups.iter())
+                    .filter(|group| group.pool == pool.id)
+                    .map(|group| group.id)
+                    .collect();
+                if are_empty(blobs, layout, &groups).await {
+                    emptied.extend(groups);
+                }
+            }
+        };
+        // After a timeout, the unchecked pools are not in the set.
+        let _ = timeout(STATUS_TIMEOUT, checking).await;
+        emptied
+    })
+}
+
+async fn are_empty(blobs: &Blobs, layout: &Layout, groups: &[PlacementGroupId]) -> bool {
+    for group in groups {
+        if !is_empty(blobs, layout, *group).await {
+            return false;
+        }
+    }
+    true
+}
+
 /// Weakens `margin` by those of the `doubtful` groups that have blobs. Checks them from the end of the list, for a
 /// second at most.
 async fn with_doubtful_groups(
