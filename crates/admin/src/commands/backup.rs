@@ -210,9 +210,7 @@ pub(super) async fn repeat_during_election<T, F: Future<Output = Result<T, Chang
     let deadline = clock.monotonic() + REQUEST_TIMEOUT;
     loop {
         match attempt().await {
-            Err(ChangeError::Unavailable(_) | ChangeError::Incomplete(_))
-                if clock.monotonic() < deadline =>
-            {
+            Err(error) if is_temporary(&error) && clock.monotonic() < deadline => {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
             result => return result,
@@ -220,18 +218,17 @@ pub(super) async fn repeat_during_election<T, F: Future<Output = Result<T, Chang
     }
 }
 
+const fn is_temporary(error: &ChangeError) -> bool {
+    matches!(error, ChangeError::Unavailable(_) | ChangeError::Incomplete(_))
+}
+
 async fn try_request(manager: &ClusterManager, body: BackupRequest) -> Result<Backup, ChangeError> {
     let metadata = query_meta_nodes(&manager.meta, &*manager.layout().await?).await;
     let requested_ms = if views::combine(&metadata).is_some() {
         let verifies = body.is_verify_only;
         let call = BackupCall::Request { verifies };
-        match manager.call_backup(&call).await {
-            // A node that is starting shows its own destination before the leader has adopted it.
-            Err(ChangeError::Refused(reason)) if reason == NO_DESTINATION => {
-                return Err(ChangeError::Unavailable(UNAGREED_DESTINATION.to_owned()));
-            }
-            reply => reply?,
-        }
+        let reply = manager.call_backup(&call).await;
+        reply.map_err(with_shown_destination)?
     } else {
         request_snapshot(manager, &metadata, body).await?
     };
@@ -243,6 +240,17 @@ async fn try_request(manager: &ClusterManager, body: BackupRequest) -> Result<Ba
         log_error: None,
         ..describe(manager, &metadata)
     })
+}
+
+/// Converts the leader's error for a request while a node shows a destination. A node that is starting shows its own
+/// destination before the leader has adopted it.
+fn with_shown_destination(error: ChangeError) -> ChangeError {
+    match error {
+        ChangeError::Refused(reason) if reason == NO_DESTINATION => {
+            ChangeError::Unavailable(UNAGREED_DESTINATION.to_owned())
+        }
+        other => other,
+    }
 }
 
 /// Passes a request to the backup of the metadata, and returns its time.
@@ -297,5 +305,19 @@ async fn read<T: DeserializeOwned>(admin: &Admin, call: &BackupCall) -> Result<T
     match admin.manager.call_backup(call).await {
         Err(ChangeError::Incomplete(reason)) => Err(ChangeError::Unavailable(reason)),
         result => result,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn request_is_repeated_until_the_leader_has_the_destination_that_a_node_shows() {
+        let is_repeated = |reason: &str| {
+            is_temporary(&with_shown_destination(ChangeError::refused(reason)))
+        };
+        assert!(is_repeated(NO_DESTINATION));
+        assert!(!is_repeated("the place belongs to another store"));
     }
 }
