@@ -19,6 +19,8 @@ fn forecast_of_a_loss_equals_the_census_after_it() {
         let put = runtime.block_on(client.put(bucket, &number.to_string(), vec![7; 50_000].into()));
         assert_eq!(put.unwrap().status, 200);
     }
+    let card = run(&cluster, &format!("grant anna {}", buckets[0]), 0);
+    assert_eq!(card["endpoint"], cluster.description().endpoints[0]);
     run(&cluster, "rebalance pause", 0);
     assert!(run(&cluster, "what-if lose storage-1", 0)["no_place"].is_string());
     let without_metadata = run(&cluster, "what-if lose meta-1", 2);

@@ -82,6 +82,7 @@ impl Grants {
                 }),
                 access,
                 held: self.held_levels(caller, &change.who),
+                endpoint: None,
             })
         })
     }

@@ -227,6 +227,9 @@ pub struct Granted {
     pub access: Access,
     /// Levels of the grants that are stored with the person, by `BUCKET/FOLDER`. Only the operator gets them.
     pub held: BTreeMap<String, Level>,
+    /// URL at which clients reach S3. Only the operator gets it, and only from a gateway.
+    #[serde(default)]
+    pub endpoint: Option<String>,
 }
 
 /// Result of revoking grants.

@@ -55,7 +55,11 @@ pub(crate) async fn grant(admin: &Admin, spec: GrantSpec) -> Result<Granted, Cha
         )
         .await?;
     tracing::info!(who = granted.grant.who.arn, bucket = spec.bucket, folder = location.folder, level = %spec.level, "gave a grant");
-    Ok(granted)
+    let outbound = admin.outbound.as_ref();
+    Ok(Granted {
+        endpoint: outbound.map(|outbound| outbound.s3_url.clone()),
+        ..granted
+    })
 }
 
 pub(crate) async fn revoke(admin: &Admin, selection: Selection) -> Result<Revoked, ChangeError> {

@@ -89,6 +89,7 @@ pub(super) fn grant(cli: &Cli, arguments: &GrantArguments) -> Result<()> {
     let granted: Granted = request(cli.api.post(GRANT_PATH, &spec))?;
     let rights = rights(&granted);
     let region = cli.api.signers.first().map(|signer| signer.region.clone());
+    let own_endpoint = server.as_ref().map(|server| server.endpoint.clone());
     let (access_key, secret_key) = granted
         .key
         .map(|key| (key.access_key, key.secret_key))
@@ -97,7 +98,7 @@ pub(super) fn grant(cli: &Cli, arguments: &GrantArguments) -> Result<()> {
         user: arguments.user.clone(),
         is_new_user: granted.is_new_user,
         may_write: may_write(granted.held),
-        endpoint: server.as_ref().map(|server| server.endpoint.clone()),
+        endpoint: own_endpoint.or(granted.endpoint),
         region: server.map(|server| server.region).or(region),
         access_key,
         secret_key,
