@@ -102,8 +102,7 @@ pub fn emptied_groups<'a>(
         let mut emptied = BTreeSet::new();
         let checking = async {
             for pool in &topology.pools {
-                // A fallback takes new objects whenever too many disks are missing.
-                if written.contains(&pool.id) || pool.is_fallback {
+                if written.contains(&pool.id) {
                     continue;
                 }
                 let groups: Vec<PlacementGroupId> = (topology.placement_groups.iter())
