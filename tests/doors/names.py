@@ -58,9 +58,10 @@ def check_options(store: Store) -> Iterator[str]:
     for door, request in doors.items():
         if request(unique("--help")).reply().status >= 400:
             yield f"{door} refuses a name that begins with a hyphen"
-    for new in ("--help", "-help"):
-        if doors["MinIO's key"](new).reply().status < 400:
-            yield f"a user can choose the key {new}, whose deletion would only print the help"
+    for door in ("MinIO's key", "MinIO's user", "the console"):
+        for new in ("--help", "-help", "--version"):
+            if doors[door](new).reply().status < 400:
+                yield f"{door} accepts the name {new}, whose deletion would only print the help"
     keys = Keys("--json", secret["secretKey"])
     doors["MinIO's key"](keys.access).send()
     store.client(keys).call("sts:GetCallerIdentity")
@@ -70,13 +71,13 @@ def check_options(store: Store) -> Iterator[str]:
 
 
 def check_proposed_commands(store: Store) -> Iterator[str]:
-    """A pasted command acts on a user whose name looks like an option, and does not only print its help."""
+    """A pasted command acts on a user whose name looks like an option."""
     bucket = unique("proposed")
     store.root.request("PUT", bucket).send()
-    created = store.admin("user", "create", "--", "-h")
+    created = store.admin("user", "create", "--", "-x")
     (grant,) = re.findall("cairn admin (grant .*) BUCKET", created)
     store.admin(*shlex.split(grant), bucket)
-    if bucket not in store.admin("access", "--user=-h"):
+    if bucket not in store.admin("access", "--user=-x"):
         yield f"the proposed command `{grant}` has granted nothing"
 
 

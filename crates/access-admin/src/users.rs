@@ -19,6 +19,7 @@ use std::sync::Arc;
 use cairn_admin_api::ChangeError;
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityService};
 use cairn_master_key::{ClusterKeyList, MasterKeys};
+use cairn_runtime::printable::{HELP_NAME_RULE, requests_help};
 use cairn_types::account::{Account, CanonicalId};
 use cairn_types::namespace::AccountMutation;
 use cairn_types::namespace::root::BucketEntry;
@@ -128,6 +129,9 @@ impl Users {
                 return Err(ChangeError::refused("quota: set it after the creation"));
             }
             let account = spec.account(self.subject)?;
+            if requests_help(account.id.as_str()) {
+                return Err(ChangeError::Refused(format!("id: {HELP_NAME_RULE}")));
+            }
             let key_pair = self.key_pair(spec.access_key.as_deref(), spec.secret_key.as_deref())?;
             let directory = self.directory().await?;
             let identities = directory.accounts();

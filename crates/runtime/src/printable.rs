@@ -14,6 +14,15 @@ pub fn is_unsafe(character: char) -> bool {
         )
 }
 
+/// Rule for the refusal of a new name for which [`requests_help`] is true.
+pub const HELP_NAME_RULE: &str = "cannot be --help or --version, or begin with -h or -V";
+
+/// Whether a command that gets this name without `--` before it prints its help or version, and succeeds. Other
+/// names that begin with a hyphen make it fail.
+pub fn requests_help(name: &str) -> bool {
+    matches!(name, "--help" | "--version") || name.starts_with("-h") || name.starts_with("-V")
+}
+
 /// Marks the unsafe characters in a whole output. Line feeds and tabs stay.
 pub fn text(text: &str) -> String {
     marked(text, |_, character| {

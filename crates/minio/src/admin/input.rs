@@ -1,6 +1,7 @@
 //! Parameters and JSON bodies of calls.
 
 use cairn_identity::{AccessKey, KeyPair};
+use cairn_runtime::printable::{HELP_NAME_RULE, requests_help};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -181,4 +182,13 @@ pub(super) fn key_pair(id: &str, secret: &str) -> Result<KeyPair> {
         ),
         other => other.into(),
     })
+}
+
+/// Refuses the id of a new key or user if the operator's command to delete it would print its help, and succeed.
+pub(super) fn check_new_key(id: &str) -> Result<()> {
+    if requests_help(id) {
+        let message = format!("The access key is invalid. (access key {HELP_NAME_RULE})");
+        return Err(error::bad_request("XMinioAdminInvalidAccessKey", &message));
+    }
+    Ok(())
 }

@@ -39,12 +39,7 @@ pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Resul
     let id = input.access_key.get().unwrap_or(generated.id.as_str());
     let secret = input.secret_key.get().unwrap_or(generated.secret.expose());
     let pair = input::key_pair(id, secret)?;
-    // Any user can choose this id. The operator's command to delete the key would print its help, and succeed.
-    if id == "--help" || id.starts_with("-h") {
-        return Err(error::invalid(
-            "The access key is invalid. (access key must not be --help or begin with -h)",
-        ));
-    }
+    input::check_new_key(id)?;
     (scope.call.note)("accessKey", id);
     require_free(scope, id, parent)?;
     transaction.set_key(&mut user, &pair)?;

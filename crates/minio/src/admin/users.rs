@@ -16,6 +16,9 @@ pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Resul
     let pair = input::key_pair(name, scope.input.secret_key.get().unwrap_or_default())?;
     let mut user = mapping::user(transaction, name)?;
     require_control(scope, &user, &["iam:CreateUser", "iam:CreateAccessKey"])?;
+    if user.key(name).is_none() {
+        input::check_new_key(name)?;
+    }
     if user.key(name).is_some() {
         scope.require("iam:UpdateAccessKey", &user)?;
     } else if scope.is_root_key(name) && !scope.is_root() {
