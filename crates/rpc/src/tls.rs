@@ -27,7 +27,7 @@ use cairn_types::id::NodeId;
 
 use crate::identity::Role;
 pub use console::ConsoleTrust;
-pub use credentials::{Credentials, CredentialsError, Validity};
+pub use credentials::{AUTHORITY_NAME, Credentials, CredentialsError, Validity};
 pub(crate) use handshake::HandshakeError;
 pub use holder::{Holder, HolderError};
 pub(crate) use session::{ClientSession, ExpectedServer, ServerSession};

@@ -67,6 +67,7 @@ pub fn reported(setting: &str, validity: Validity) -> ReportedCertificate {
         not_before: validity.not_before.as_secs(),
         not_after: validity.not_after.as_secs(),
         id: 0,
+        is_between_authorities: false,
     }
 }
 

@@ -110,6 +110,7 @@ fn rotate(users: &Users<'_>, old_key: &str, common: &Path, late: &Path) {
     wait_for_keys(cluster, &json!([[3, "current"], [0, "unused"]]));
     let text = cluster.admin_stdout(&["status"]);
     assert!(text.contains("you can remove it"), "{text}");
+    assert!(text.contains("rotate master-key --finish"), "{text}");
 
     for file in [common, late] {
         fs::write(file, NEW_KEY).unwrap();

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cairn_rpc::tls::{Holder, Validity};
+use cairn_rpc::tls::{AUTHORITY_NAME, Holder, Validity};
 use cairn_runtime::{random, text};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
@@ -153,7 +153,7 @@ pub(crate) fn parse_key(pem: &str, path: &str) -> Result<KeyPair> {
 /// Returns the certificate of a new CA in PEM.
 pub(crate) fn self_signed(key: &KeyPair, cluster: &str, period: Range<Duration>) -> Result<String> {
     // The random part distinguishes two CAs of the same cluster.
-    let subject = format!("Cairn CA {:08x}", random::u32());
+    let subject = format!("{AUTHORITY_NAME} {:08x}", random::u32());
     let mut params = params(&subject, &format!("{SCHEME}{cluster}"), period)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];

@@ -17,9 +17,13 @@ use tokio_rustls::rustls::{
 use super::verifier::Verifier;
 use super::{ConsoleTrust, Holder, HolderError, console};
 
+/// Start of the common name of each CA that Cairn makes.
+pub const AUTHORITY_NAME: &str = "Cairn CA";
+
 /// Certificate, key and trusted CAs of a process.
 pub struct Credentials {
     id: u64,
+    own_authority_count: usize,
     holder: Holder,
     validity: Validity,
     pub(super) verifier: Arc<Verifier>,
@@ -85,6 +89,7 @@ impl Credentials {
     pub fn new(ca: &[u8], certificate: &[u8], key: &[u8]) -> Result<Self, CredentialsError> {
         let provider = Arc::new(provider());
         let roots = roots(ca).ok_or(CredentialsError::MalformedCa)?;
+        let own_authority_count = count_own_authorities(&roots);
         let chain = certificates(certificate).ok_or(CredentialsError::MalformedCertificate)?;
         let key = PrivateKeyDer::from_pem_slice(key).ok();
         let key = key.and_then(|key| provider.key_provider.load_private_key(key).ok());
@@ -121,6 +126,7 @@ impl Credentials {
         server.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Self {
             id: id_of(ca, certificate),
+            own_authority_count,
             holder,
             validity,
             verifier,
@@ -134,6 +140,11 @@ impl Credentials {
     /// Returns a hash of the files with the CAs and the certificate, which shows whether a process has loaded them.
     pub const fn id(&self) -> u64 {
         self.id
+    }
+
+    /// Whether more than one of the trusted CAs was made by Cairn, as during the replacement of the CA.
+    pub const fn is_between_authorities(&self) -> bool {
+        self.own_authority_count > 1
     }
 
     /// Returns the process or processes that the certificate is for.
@@ -194,6 +205,15 @@ impl From<rustls::Error> for CredentialsError {
             _ => Self::Invalid(error),
         }
     }
+}
+
+/// Counts the CAs that Cairn has made. An organization's own CA file may have several for other reasons.
+fn count_own_authorities(roots: &RootCertStore) -> usize {
+    let name = AUTHORITY_NAME.as_bytes();
+    let anchors = roots.roots.iter();
+    anchors
+        .filter(|anchor| anchor.subject.windows(name.len()).any(|part| part == name))
+        .count()
 }
 
 fn id_of(ca: &[u8], certificate: &[u8]) -> u64 {

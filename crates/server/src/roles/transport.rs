@@ -120,6 +120,7 @@ async fn load_tls(
         expiry.set(gauge_value(validity.not_after.as_secs()));
         results.set_certificate(ReportedCertificate {
             id: loaded.id(),
+            is_between_authorities: loaded.is_between_authorities(),
             ..certificate::reported(SETTING, validity)
         });
     };

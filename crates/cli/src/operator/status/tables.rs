@@ -69,8 +69,18 @@ pub(super) fn disk_state(status: &ClusterStatus, disk: &DiskStatus) -> String {
     parts.join(", ")
 }
 
+/// Returns the table of the master keys. While processes have several, adds the command that ends their rotation.
 pub(super) fn master_keys_table(keys: &[MasterKeyStatus]) -> String {
-    Table::of(keys)
+    let held = keys
+        .iter()
+        .filter(|key| key.state != MasterKeyState::Missing);
+    let advice = if held.count() > 1 {
+        "Several master keys are loaded. `cairn admin rotate master-key --finish` resumes an interrupted rotation, and \
+         removes the old keys that no backup needs.\n"
+    } else {
+        ""
+    };
+    let table = Table::of(keys)
         .column("MASTER-KEY", |key| key.id)
         .column("SECRETS", |key| key.secrets)
         .column("STATE", |key| match key.state {
@@ -80,7 +90,8 @@ pub(super) fn master_keys_table(keys: &[MasterKeyStatus]) -> String {
             MasterKeyState::Missing => "missing",
         })
         .column("NOTE", |key| &key.note)
-        .finish()
+        .finish();
+    format!("{table}{advice}")
 }
 
 pub(super) fn meta_disks_table(status: &ClusterStatus) -> String {

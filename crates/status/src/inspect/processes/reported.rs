@@ -15,6 +15,10 @@ const DAY_SECONDS: u64 = 86_400;
 /// Setting of the certificate between roles.
 const ROLE_CERTIFICATE: &str = "tls.certificate_file";
 
+/// Age of a certificate after which its round of the replacement of the CA counts as interrupted. A new certificate
+/// is backdated by one hour.
+const ROUND_SECONDS_MAX: u64 = 2 * 3_600;
+
 /// Process that has checked itself.
 struct CheckedProcess<'a> {
     /// `None` for a single server.
@@ -43,15 +47,30 @@ pub(crate) fn check(
         report: own,
     };
     let mut findings = Vec::new();
+    let mut rounds_begun = Vec::new();
     for process in others.chain([own]) {
         findings.extend(process.check_restart());
         findings.extend(process.check_edit());
         findings.extend(process.check_settings());
         for certificate in &process.report.certificates {
             findings.extend(process.check_certificate(certificate, now));
+            if certificate.is_between_authorities {
+                rounds_begun.push(certificate.not_before);
+            }
         }
     }
+    let last_round = rounds_begun.into_iter().max();
+    if last_round.is_some_and(|begun| now.as_secs().saturating_sub(begun) > ROUND_SECONDS_MAX) {
+        findings.push(interrupted_replacement());
+    }
     findings
+}
+
+fn interrupted_replacement() -> Finding {
+    let message = "the replacement of the CA is not finished: processes still accept certificates of the old one";
+    FindingKind::CertificateRenewalDue
+        .about(Subject::Store, message)
+        .cure("to resume, run `cairn admin rotate authority` on your computer")
 }
 
 /// Returns the certificate that each running process shows to the other roles; `None` unless all processes are known.
@@ -194,7 +213,7 @@ mod tests {
                 setting: ROLE_CERTIFICATE.to_owned(),
                 not_before: not_after - lifetime_days * DAY_SECONDS,
                 not_after,
-                id: 0,
+                ..ReportedCertificate::default()
             }],
             ..ProcessReport::default()
         }
@@ -242,5 +261,18 @@ mod tests {
         );
         assert!(renewal.message.contains("expires in 20 days"));
         assert!(renewal.message.contains("--role storage --node cairn2"));
+    }
+
+    #[test]
+    fn replacement_of_the_authority_is_reported_once_it_stands_still() {
+        for (is_between, age_days, expected) in [(true, 0, 0), (true, 1, 1), (false, 1, 0)] {
+            let mut own = with_certificate(365, 365 - age_days);
+            own.certificates[0].is_between_authorities = is_between;
+            let findings = check(&own, Role::Gateway, None, NOW);
+            let resuming = findings
+                .iter()
+                .filter(|finding| finding.message.contains("cairn admin rotate authority"));
+            assert_eq!(resuming.count(), expected, "{is_between} {age_days}");
+        }
     }
 }
