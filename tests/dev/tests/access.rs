@@ -153,6 +153,28 @@ fn withdrawal_by_mc_fails_while_the_acl_keeps_the_bucket_public() {
 }
 
 #[test]
+fn withdrawal_by_mc_fails_while_another_statement_keeps_the_bucket_public() {
+    let team = TeamServer::start(&[]);
+    team.send("ann", setting("DELETE", "publicAccessBlock"))
+        .ok();
+    let sent_back = r#"{"Version":"2012-10-17","Statement":[{"Action":["s3:Get*"],"Effect":"Allow","Principal":{"AWS":["*"]},"Resource":["arn:aws:s3:::bucket/*"],"Sid":""}]}"#;
+    let put_by = |program: &str| {
+        let agent = format!("MinIO (linux; amd64) minio-go/v7.0.83 {program}");
+        let request = setting("PUT", "policy").header("user-agent", agent);
+        team.send("ann", request.body(sent_back.to_owned()))
+    };
+    let mc = "mc.exe/RELEASE.2025-01-17T23-25-50Z";
+    put_by(mc).ok();
+    assert_error(
+        &put_by(mc),
+        "InvalidBucketState",
+        "another of its statements",
+    );
+    put_by("application/1.0").ok();
+    assert!(team.readers().contains(&"anonymous"));
+}
+
+#[test]
 fn setting_blocks_public_access_from_the_creation_of_a_bucket() {
     let team = TeamServer::start(&[("CAIRN_S3_BLOCK_PUBLIC_ACCESS", "true")]);
     let block = |method| team.send("ann", setting(method, "publicAccessBlock"));

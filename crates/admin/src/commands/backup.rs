@@ -219,7 +219,10 @@ pub(super) async fn repeat_during_election<T, F: Future<Output = Result<T, Chang
 }
 
 const fn is_temporary(error: &ChangeError) -> bool {
-    matches!(error, ChangeError::Unavailable(_) | ChangeError::Incomplete(_))
+    matches!(
+        error,
+        ChangeError::Unavailable(_) | ChangeError::Incomplete(_)
+    )
 }
 
 async fn try_request(manager: &ClusterManager, body: BackupRequest) -> Result<Backup, ChangeError> {
@@ -314,9 +317,8 @@ mod tests {
 
     #[test]
     fn request_is_repeated_until_the_leader_has_the_destination_that_a_node_shows() {
-        let is_repeated = |reason: &str| {
-            is_temporary(&with_shown_destination(ChangeError::refused(reason)))
-        };
+        let is_repeated =
+            |reason: &str| is_temporary(&with_shown_destination(ChangeError::refused(reason)));
         assert!(is_repeated(NO_DESTINATION));
         assert!(!is_repeated("the place belongs to another store"));
     }

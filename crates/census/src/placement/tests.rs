@@ -14,7 +14,8 @@ use cairn_types::time::Timestamp;
 
 use super::{
     DiskHealth, DiskId, DiskUsage, Layout, NoReplacement, PlacementGroup, PlacementGroupId,
-    PlannedMove, Profile, Replacer, Usage, balance, drain_plan, drain_plan_without, weakened_groups,
+    PlannedMove, Profile, Replacer, Usage, balance, drain_plan, drain_plan_without,
+    weakened_groups,
 };
 
 const MIB: u64 = 1 << 20;
@@ -541,7 +542,13 @@ fn skipped_groups_need_no_place() {
     let cluster = Simulation::filled("4+2", (6, 1), 0, 1);
     let leaving = [cluster.disks()[0]];
     let plan = |skipped: &BTreeSet<PlacementGroupId>| {
-        drain_plan_without(&cluster.layout(), &cluster.usage(), &leaving, skipped, |_| true)
+        drain_plan_without(
+            &cluster.layout(),
+            &cluster.usage(),
+            &leaving,
+            skipped,
+            |_| true,
+        )
     };
     let groups = cluster.topology.placement_groups.iter();
     let mut skipped: BTreeSet<_> = groups.map(|group| group.id).collect();

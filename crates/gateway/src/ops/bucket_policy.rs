@@ -71,7 +71,8 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     }
     let engine = context.engine();
     engine.buckets().require_format(policy.min_format()).await?;
-    let failure = withdrawal_failure(context, Some((&input.bucket, text.as_str(), &policy))).await?;
+    let failure =
+        withdrawal_failure(context, Some((&input.bucket, text.as_str(), &policy))).await?;
     let index = bucket_settings::change(context, |rules| {
         let checked = rules.public_access.check_policy(&policy);
         checked.map_err(|_| ApiError::from(Code::AccessDenied))?;

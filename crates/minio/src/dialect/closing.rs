@@ -47,7 +47,7 @@ pub fn leaves_public_grant(stored: &str, sent: &str, bucket: &BucketName) -> boo
         .difference(&later_resources)
         .filter_map(|resource| resource.strip_suffix('*'))
         .collect();
-    let has_any = |wanted: &[&str]| wanted.iter().any(|action| later_actions.contains(action));
+    let has_any = |wanted: &[&str]| wanted.iter().any(|action| later_actions.contains(*action));
     let has_permission = has_any(&[LOCATION]) && has_any(&LISTINGS) && has_any(&OBJECT_ACTIONS);
     let mut open = after
         .iter()
@@ -119,13 +119,15 @@ fn is_limited_to_prefix(grant: &Statement) -> bool {
 
 /// Whether a grant may apply to an object whose ARN begins with `start`, or to the listing of such objects.
 fn may_cover(grant: &Statement, start: &str) -> bool {
-    grant.resources.patterns.iter().any(|pattern| {
-        match pattern.split_once(['*', '?', '$']) {
+    grant
+        .resources
+        .patterns
+        .iter()
+        .any(|pattern| match pattern.split_once(['*', '?', '$']) {
             Some((literal, _)) => literal.starts_with(start) || start.starts_with(literal),
             None if pattern.contains('/') => pattern.starts_with(start),
             None => !is_limited_to_prefix(grant),
-        }
-    })
+        })
 }
 
 #[cfg(test)]

@@ -9,8 +9,14 @@ const CLIENTS: [(&str, &str); 10] = [
     ("other", "aws-cli/2.22.0 md/MinIO ua/2.0"),
     ("minio-sdk", "MinIO (Linux; x86_64) minio-py/7.2.15"),
     ("minio-sdk mc mc-version", MC),
-    ("minio-sdk mc mc-version", "MinIO (linux) minio-go/v7 mcli/DEVELOPMENT"),
-    ("minio-sdk mc mc-version", "MinIO (windows) minio-go/v7 mc.exe/RELEASE"),
+    (
+        "minio-sdk mc mc-version",
+        "MinIO (linux) minio-go/v7 mcli/DEVELOPMENT",
+    ),
+    (
+        "minio-sdk mc mc-version",
+        "MinIO (windows) minio-go/v7 mc.exe/RELEASE",
+    ),
     ("minio-sdk mc", "MinIO (linux) minio-go/v7 m\u{e9} c/1"),
     ("minio-sdk", "MinIO (linux; amd64) minio-go/v7.0.83"),
     ("mountpoint", "mountpoint-s3/1.19.0 mountpoint-s3-client"),
