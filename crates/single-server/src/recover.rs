@@ -26,15 +26,15 @@ mod server;
 mod symptoms;
 mod wording;
 
-use anyhow::{Result, anyhow, bail, ensure};
+use anyhow::{Result, bail, ensure};
+use cairn_admin::keys::SavedMasterKeys;
 use cairn_backup::points;
 use cairn_cli::arguments::RecoverArguments;
 use cairn_cli::operator::block_on;
 use cairn_startup::restore::print_list;
-use serde::de::IgnoredAny;
 
 use self::choice::{Way, Wishes};
-use self::dialog::Dialog;
+use self::dialog::{Dialog, Need};
 use self::examination::Examination;
 use self::keys::MasterKeys;
 use self::place::Place;
@@ -56,7 +56,12 @@ pub fn run(arguments: &RecoverArguments) -> Result<u8> {
     let mut dialog = Dialog::new(arguments);
     match Server::find(arguments)? {
         Some(server) if arguments.list => return list(&server).map(|()| 0),
-        Some(server) => recover(&server, &mut dialog)?,
+        Some(server) => {
+            if let Err(error) = recover(&server, &mut dialog) {
+                dialog.print_needs()?;
+                return Err(error);
+            }
+        }
         None => {
             ensure!(
                 !arguments.list && arguments.from.is_none() && arguments.point.is_none(),
@@ -139,7 +144,8 @@ fn may_examine(server: &Server<'_>, dialog: &mut Dialog<'_>) -> Result<bool> {
                 Treatment::SaveKey(reason) => {
                     if dialog.propose(wording::save_key(&reason))? {
                         let arguments = ["admin", "key", "save-master", "--json"];
-                        server.admin().query::<IgnoredAny>(&arguments)?;
+                        let saved: SavedMasterKeys = server.admin().query(&arguments)?;
+                        dialog.name_kept(saved.former_file.into_iter().map(Into::into).collect());
                         dialog.show("The key file is back. Copy it to a safe place.");
                     }
                     return Ok(false);
@@ -150,6 +156,7 @@ fn may_examine(server: &Server<'_>, dialog: &mut Dialog<'_>) -> Result<bool> {
     if server.is_service() {
         return dialog.propose(wording::stop(reasons));
     }
+    dialog.report.needs.push(Need::Stop);
     dialog.leave_open(&format!(
         "{}\nStop the server, and repeat this command, so that it can examine the files.",
         reasons.join("\n")
@@ -165,13 +172,18 @@ fn bring_up(server: &Server<'_>, dialog: &mut Dialog<'_>) -> Result<Option<Priva
     loop {
         let examination = server.act(|| Examination::make(server, &wishes, refusal.clone()))?;
         let facts = &examination.facts;
-        let way = choice::choose(facts, &wishes).map_err(|obstacle| {
-            anyhow!(
-                "nothing was changed. {}",
-                wording::obstacle(obstacle, facts)
-            )
-        })?;
+        let way = match choice::choose(facts, &wishes) {
+            Ok(way) => way,
+            Err(obstacle) => {
+                dialog.report.needs.extend(wording::needs(obstacle, facts));
+                bail!(
+                    "nothing was changed. {}",
+                    wording::obstacle(obstacle, facts)
+                );
+            }
+        };
         if !dialog.propose(wording::proposal(&way, facts, &wishes, server.is_service()))? {
+            dialog.report.needs.extend(wording::missing_disks(facts));
             return Ok(None);
         }
         let flags = choice::start_flags(&way, facts, &wishes);
@@ -182,7 +194,12 @@ fn bring_up(server: &Server<'_>, dialog: &mut Dialog<'_>) -> Result<Option<Priva
             Err(message) if way == Way::Start && choice::blames_metadata(&message) => {
                 refusal = Some(message);
             }
-            Err(message) => bail!("the server does not start: {message}"),
+            Err(message) => {
+                if choice::blames_master_key(&message) {
+                    dialog.report.needs.push(Need::MasterKey);
+                }
+                bail!("the server does not start: {message}");
+            }
         }
     }
 }

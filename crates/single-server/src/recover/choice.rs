@@ -169,6 +169,13 @@ pub(super) fn blames_metadata(message: &str) -> bool {
     message.contains("the metadata") && message.contains("`cairn recover`")
 }
 
+/// Whether the message of a refused start shows that the master key is wrong, as a file from before a rotation is.
+pub(super) fn blames_master_key(message: &str) -> bool {
+    ["--key-is-lost", "master key file", "master key differs"]
+        .iter()
+        .any(|words| message.contains(words))
+}
+
 fn by_backup(facts: &Facts, wishes: &Wishes) -> Result<Way, Obstacle> {
     let backup = facts.backup.found().ok_or(Obstacle::NoBackup)?;
     if backup.is_of_other_store {

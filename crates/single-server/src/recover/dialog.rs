@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use anyhow::Result;
+use cairn_admin_api::status::Finding;
 use cairn_admin_api::units::Time;
 use cairn_cli::arguments::RecoverArguments;
 use cairn_cli::operator::{print, report_line};
@@ -28,6 +29,22 @@ pub(super) struct Proposal {
     pub(super) is_agreed: bool,
 }
 
+/// Step that only the operator can take.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+pub(super) enum Need {
+    /// The disk of a directory, or an empty one in its place, has to be mounted.
+    Disk { path: String },
+    /// The operator's copy of the master key is needed.
+    MasterKey,
+    /// The place of a backup of this store has to be named.
+    Backup,
+    /// The server has to stop, so that its files can be examined.
+    Stop,
+    /// The server has to restart, so that it tries a failed disk again.
+    Restart,
+}
+
 /// Output of `--json`.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Report {
@@ -36,6 +53,10 @@ pub(super) struct Report {
     kept: Vec<String>,
     /// Work that is left for the operator.
     open: Vec<String>,
+    /// Steps that only the operator can take, for scripts. The text describes them too.
+    pub(super) needs: Vec<Need>,
+    /// Problems and warnings of a running store to which nothing was done.
+    pub(super) findings: Vec<Finding>,
     /// Whether the store is known to be the real one; `None` if it has not run.
     pub(super) is_real: Option<bool>,
     /// Number of versions that cannot be read; `None` if they were not counted.
@@ -178,6 +199,14 @@ impl<'a> Dialog<'a> {
     /// Whether no work is left for the operator.
     pub(super) fn is_complete(&self) -> bool {
         self.report.open.is_empty()
+    }
+
+    /// Prints the JSON before an error, if it was requested and names what the operator has to supply.
+    pub(super) fn print_needs(&self) -> Result<()> {
+        if self.arguments.json && !self.report.needs.is_empty() {
+            print(true, &self.report, String::new)?;
+        }
+        Ok(())
     }
 
     /// Prints the JSON if it was requested, and returns the exit code.

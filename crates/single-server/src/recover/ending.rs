@@ -16,7 +16,7 @@ use cairn_types::namespace::feed::ConsumerKind;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use super::dialog::Dialog;
+use super::dialog::{Dialog, Need};
 use super::new_disks::is_new_disk;
 use super::server::Server;
 use super::wording;
@@ -141,10 +141,7 @@ fn replace_disks(
             continue;
         }
         if !is_new_disk(path, &present, server.arguments) {
-            dialog.leave_open(&format!(
-                "The disk of {name} is not in service. Mount it again, or mount an empty one there and repeat this \
-                 command. For an empty directory without a disk of its own, add --new-disk {name}."
-            ));
+            ask_for_disk(name, present.contains(&path), dialog);
         } else if dialog.propose(wording::replace_disk(path))? {
             server.create_directory(path)?;
             let old = disk.disk.to_string();
@@ -157,15 +154,37 @@ fn replace_disks(
     Ok(())
 }
 
+/// Asks for the disk of the directory `name`, which is not in service. One that is mounted may work after a restart.
+fn ask_for_disk(name: &str, is_mounted: bool, dialog: &mut Dialog<'_>) {
+    let needs = &mut dialog.report.needs;
+    if is_mounted && !needs.contains(&Need::Restart) {
+        needs.push(Need::Restart);
+    }
+    needs.push(Need::Disk {
+        path: name.to_owned(),
+    });
+    let first = if is_mounted {
+        "Restart the server to try it again"
+    } else {
+        "Mount it again"
+    };
+    dialog.leave_open(&format!(
+        "The disk of {name} is not in service. {first}, or mount an empty one there and repeat this command. For an \
+         empty directory without a disk of its own, add --new-disk {name}."
+    ));
+}
+
 /// Checks the objects of a store that was changed or is quiet, and lets the operator decide whether it is the real one.
 fn settle(admin: &LocalAdmin, status: &ClusterStatus, dialog: &mut Dialog<'_>) -> Result<()> {
     let arguments = dialog.arguments;
     let has_changed = dialog.agreed_count() > 0;
     let is_open = has(status, &UNDECIDED);
-    if !is_open && !has_changed && !arguments.real {
-        dialog.report.is_real = Some(true);
-        report_rest(status, dialog);
-        return Ok(());
+    if !has_changed && !arguments.real {
+        report_findings(status, is_open, dialog);
+        if !is_open {
+            dialog.report.is_real = Some(true);
+            return Ok(());
+        }
     }
     let promotion: Promotion = admin.query(&PREVIEW)?;
     let is_open = is_open || promotion.was_quiet || promotion.is_collector_off;
@@ -194,18 +213,32 @@ fn settle(admin: &LocalAdmin, status: &ClusterStatus, dialog: &mut Dialog<'_>) -
     Ok(())
 }
 
-/// Reports on a store that needs nothing of this command.
-fn report_rest(status: &ClusterStatus, dialog: &mut Dialog<'_>) {
-    if !dialog.is_uneventful() {
-        return;
-    }
-    if status.problems.is_empty() {
+/// Reports what this command cannot end. The problems of a store that is undecided leave the exit code alone.
+fn report_findings(status: &ClusterStatus, is_undecided: bool, dialog: &mut Dialog<'_>) {
+    dialog.report.findings.clone_from(&status.findings);
+    let list = |is_warning: bool| {
+        let lines = status.findings.iter().filter(|finding| {
+            finding.warning == is_warning
+                && !finding.is_among(&UNDECIDED)
+                && !finding.is_among(&[FindingKind::QuietInUse])
+        });
+        let lines: Vec<_> = lines.map(|finding| finding.message.as_str()).collect();
+        lines.join("\n  ")
+    };
+    let problems = list(false);
+    if !problems.is_empty() {
+        let text = format!("The store runs, with these problems:\n  {problems}");
+        if is_undecided {
+            dialog.show(&text);
+        } else {
+            dialog.leave_open(&text);
+        }
+    } else if !is_undecided && dialog.is_uneventful() {
         dialog.show("The store is healthy. There is nothing to recover.");
-    } else {
-        let problems = status.problems.join("\n  ");
-        dialog.leave_open(&format!(
-            "The store runs, with problems that need other steps:\n  {problems}"
-        ));
+    }
+    let warnings = list(true);
+    if !warnings.is_empty() {
+        dialog.show(&format!("The status has these warnings:\n  {warnings}"));
     }
 }
 

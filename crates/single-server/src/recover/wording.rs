@@ -6,7 +6,7 @@ use cairn_admin_api::units::{Size, Time, objects_or_parts};
 use cairn_backup::restore::REPLACED_FOLDER;
 
 use super::choice::{BackupWish, Obstacle, Way, Wishes};
-use super::dialog::Proposal;
+use super::dialog::{Need, Proposal};
 use super::facts::{CopyHealth, DirectoryState, Facts, Lookup, MetadataState, StoreContents};
 
 /// Note for an operator who has named a backup that is not needed.
@@ -24,6 +24,14 @@ pub(super) fn proposal(way: &Way, facts: &Facts, wishes: &Wishes, is_service: bo
         _ => on_disks(way, facts, wishes),
     };
     proposal.findings = findings(facts);
+    if facts.contents == StoreContents::Store && !proposal.losses.is_empty() {
+        for path in facts.paths(DirectoryState::Missing) {
+            proposal.warnings.push(format!(
+                "If the disk of {} still works, mount it first and repeat this command, which may then lose nothing.",
+                path.display()
+            ));
+        }
+    }
     if let Some(file) = &facts.key_target {
         let step = format!("Write your master key to {}.", file.display());
         proposal.steps.push(step);
@@ -100,6 +108,31 @@ pub(super) fn obstacle(obstacle: Obstacle, facts: &Facts) -> String {
         }
     };
     format!("{}\n{advice}", findings(facts).join("\n"))
+}
+
+/// Returns what the description of an obstacle asks the operator to supply.
+pub(super) fn needs(obstacle: Obstacle, facts: &Facts) -> Vec<Need> {
+    match obstacle {
+        Obstacle::LackingKey => vec![Need::MasterKey],
+        Obstacle::WrongKeyCopy => Vec::new(),
+        Obstacle::OtherStore => vec![Need::Backup],
+        Obstacle::NoBackup | Obstacle::TooFewDisks => {
+            let mut all = missing_disks(facts);
+            all.push(Need::Backup);
+            all
+        }
+        Obstacle::Unmounted | Obstacle::UnmountedInRestore => missing_disks(facts),
+    }
+}
+
+/// Returns the disks that may only be unmounted.
+pub(super) fn missing_disks(facts: &Facts) -> Vec<Need> {
+    let paths = facts.paths(DirectoryState::Missing).into_iter();
+    paths
+        .map(|path| Need::Disk {
+            path: path.display().to_string(),
+        })
+        .collect()
 }
 
 /// Describes what has happened, one sentence each.

@@ -68,7 +68,10 @@ fn only_a_new_disk_takes_the_place_of_a_lost_one_and_too_many_need_the_backup() 
         status["server"]["directories"][2]["is_present"] == false
             && status["survives"]["disks"] == 0
     });
-    recover(&options, &["--yes"], 2);
+    let report = recover(&options, &["--yes"], 2);
+    let disk = serde_json::json!({"kind": "disk", "path": options.disks[2]});
+    assert_eq!(report["needs"], Value::Array(vec![disk]));
+    assert_ne!(report["findings"], Value::Array(Vec::new()));
     assert_eq!(fs::read_dir(&options.disks[2]).unwrap().count(), 0);
     recover(&options, &["--yes", &third], 0);
     run(&server, "repair --wait", 0);
