@@ -54,6 +54,38 @@ class Ways(unittest.TestCase):
             """
             self.assertEqual(call("eval", script), judgment, works)
 
+    def test_last_question_shows_its_list_once_and_keeps_errors(self) -> None:
+        listed = "If this is the real store, it will:\n  send alerts\nAny other copy that uses /backup stops."
+        for answer, promotion, end in (
+            ("true", "echo 'This is now the real store.' >&2", 'This is now the real store.\n0 {"is_real": true}'),
+            ("true", "echo 'no leader' >&2; return 1", "no leader\nfailed"),
+            ("true", "return 2", "2"),
+            ("false", "", 'repeat this command, or add --real.\n0 {"is_real": false}'),
+        ):
+            script = f"""
+                . {WAYS.with_name("recover.sh")}
+                contact=a
+                fail() {{ echo failed; exit; }}
+                confirm() {{ {answer}; }}
+                on() {{
+                    echo '{listed}' >&2
+                    if [[ $* == *--real ]]; then
+                        {promotion}
+                        echo '{{"is_real": true}}'
+                    else
+                        echo 'Until then, it only serves.' >&2
+                        echo '{{"is_real": false}}'
+                    fi
+                }}
+                ask_whether_real
+                echo "$code $ending"
+            """
+            output = call("eval", script)
+            self.assertTrue(output.startswith(listed) and output.endswith(end), output)
+            for line in listed.splitlines():
+                self.assertEqual(output.count(line), 1, output)
+            self.assertEqual(output.count("Until then"), int(answer == "false"), output)
+
     def test_source_is_judged_by_its_dry_run(self) -> None:
         for output, judgment in {
             DRY_RUN: "whole 2027-01-02T07:49:30Z",

@@ -387,10 +387,25 @@ restore_only_metadata() {
 }
 
 # Runs `cairn recover` on a machine, which waits for the objects, checks them, and shows what the real store would do.
+# The first argument is a script of sed for its text.
 run_ending() {
     code=0
-    ending=$(on "$contact" end_recovery --json "$@" </dev/null 2>&4) || code=$?
+    {
+        ending=$({ on "$contact" end_recovery --json "${@:2}" </dev/null 2>&1 >&5 | sed -Eu "$1" >&4; } 5>&1) || code=$?
+    } 4>&1
     [[ $code -eq 0 || $code -eq 2 ]] || fail "the cluster runs, but the recovery has not ended. Repeat the command"
+}
+
+# Ends the recovery with the question whether this is the real store. The machine has no terminal, so it runs the command
+# again after a yes, and the list above the question is then left out.
+ask_whether_real() {
+    run_ending '/^Until then, /d'
+    [[ $ending == *'"is_real": false'* ]] || return 0
+    if confirm 'Is this now the real store?'; then
+        run_ending '/^(If this is the real store|  |Any other copy |Warning: )/d' --real
+    else
+        echo 'Until then, it only serves reads and writes. To decide, repeat this command, or add --real.'
+    fi
 }
 
 end_recovery() {
@@ -401,10 +416,6 @@ end_recovery() {
     if [[ -n $from && -z $until && $stage != ready ]]; then
         echo "The backup is not used. To restore it in place of this cluster's store, add --point latest."
     fi
-    run_ending "${options[@]}" 4>&1
-    if [[ $ending == *'"is_real": false'* && ${#options[@]} -eq 0 ]] && ! has_flag --yes &&
-        confirm 'Is this now the real store?'; then
-        run_ending --real 4>&1
-    fi
+    if [ ${#options[@]} -eq 0 ] && ! has_flag --yes; then ask_whether_real; else run_ending '' "${options[@]}"; fi
     if [[ $ending == *'"is_real": true'* ]] && ! has_flag --dry-run; then rm -f "$directory/recovery"; fi
 }
