@@ -10,6 +10,7 @@ import random
 import socket
 import subprocess
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 from client import BUCKET, Client
@@ -28,6 +29,7 @@ from play import (
     Repertoire,
 )
 from remedies import has_findings
+from report import Report, expect_report
 from shell import Shell, quoted
 from status import Status
 from violation import Violation
@@ -36,6 +38,7 @@ ACTIONS = Repertoire()
 action = ACTIONS.add
 FIRST_PORT, PORTS_PER_RANGE, PORT_RANGES = 10_240, 60, 96
 DESTINATION = "CAIRN_BACKUP_DESTINATION"
+UNREACHABLE = {"meta-node-unreachable", "storage-node-unreachable"}
 
 
 def reserve_ports() -> tuple[str, socket.socket]:
@@ -119,19 +122,29 @@ class ClusterOperator(Operator):
     def status(self) -> Status:
         return Status(lambda: self.admin("status", "--json", is_shown=False))
 
+    def run_recover(self, *options: str, is_shown: bool = True) -> Report:
+        """Runs `cairn recover`, as `cairn-cluster recover` does on a machine once the cluster has a leader."""
+        words = ["recover", "--cluster", str(self.cluster.file), "--json", *options]
+        shown = f"cairn {quoted(words)}" if is_shown else ""
+        return Report(self.shell.call([BINARY, *words], self.cluster.script_environment, shown))
+
+    def consult(self) -> Report:
+        return self.run_recover("--dry-run", is_shown=False)
+
     def recover(self) -> None:
         fault = "no mistake is left, but the cluster does not become whole"
         self.expect(self.is_whole_or_treat, "recovery", fault, RECOVERY_SECONDS)
 
     def is_whole_or_treat(self, status: Status) -> bool:
-        """Returns whether the status has no findings, and restarts the processes that it names, with right files."""
+        """Returns whether `cairn recover` has nothing left to do. Restarts the processes it names, with right files."""
         kinds = ("restart-blocked", "config-not-loaded")
-        subjects = {finding["subject"] for finding in status.findings if finding["kind"] in kinds}
-        if names := [name for name in self.running() if name in subjects]:
-            self.correct_members()
-            self.halt(*names)
-            self.start(*names)
-        return not has_findings(status)
+        if status.reports(kinds):
+            subjects = {finding["subject"] for finding in self.consult().findings if finding["kind"] in kinds}
+            if names := [name for name in self.running() if name in subjects]:
+                self.correct_members()
+                self.halt(*names)
+                self.start(*names)
+        return not has_findings(status) and self.consult().is_done
 
     def has_outdated_members(self) -> bool:
         return set(self.cluster.description()["first"]) <= self.removed
@@ -154,7 +167,22 @@ class ClusterOperator(Operator):
 
     def leave_down(self, *names: str) -> None:
         self.halt(*names)
-        self.mistakes.append(Mistake(f"{' and '.join(names)} down", lambda: self.start(*names)))
+
+        def is_named(report: Report) -> bool:
+            if self.cluster.process(names[0])["role"] == "gateway":
+                return report.reports({"no-gateway"})
+            return all(report.reports(UNREACHABLE, name) for name in names)
+
+        self.leave_damaged(f"{' and '.join(names)} down", is_named, lambda: self.start(*names))
+
+    def leave_damaged(self, name: str, is_named: Callable[[Report], object], undo: Callable[[], None]) -> None:
+        """Opens a mistake that the operator undoes only after `cairn recover` has named it."""
+
+        def follow_the_report() -> None:
+            expect_report(self.shell, self.consult, is_named, f"the damage '{name}'")
+            undo()
+
+        self.mistakes.append(Mistake(name, follow_the_report))
 
     def is_ready(self, name: str) -> bool:
         command = [BINARY, "healthcheck", "--console-address", self.cluster.process(name)["admin"]]

@@ -10,10 +10,11 @@ from pathlib import Path
 
 from bringing_back import bring_back_files
 from claims import BACKUP_FINDINGS, UNUSED, find_miscount, read_backup, read_coverage
-from cluster import CLAIMS, DESTINATION, ClusterOperator, action
+from cluster import CLAIMS, DESTINATION, UNREACHABLE, ClusterOperator, action
 from machine import Configuration, Machine
 from paths import BINARY
-from play import AREAS, RECOVERY_SECONDS, Claim, Mistake
+from play import AREAS, Claim, Mistake
+from report import expect_report
 from shell import last_lines, quoted
 from violation import Violation, expect_refusal
 
@@ -75,7 +76,11 @@ def give_a_node_another_key(operator: ClusterOperator) -> None:
             restart_each(operator, [node])
 
     use(key_file)
-    operator.mistakes.append(Mistake(f"{node} has another master key", lambda: use(operator.cluster.master_key)))
+    operator.leave_damaged(
+        f"{node} has another master key",
+        lambda report: report.reports({"master-key", "restart-blocked", *UNREACHABLE}, node),
+        lambda: use(operator.cluster.master_key),
+    )
     operator.expect(lambda status: status.reports({"master-key"}), "unnoticed", f"{node} has another master key")
     operator.admin("metadata-group", "transfer-leader", "0", node)
     backup = ("backup", "verify", "--wait", "--timeout", "30s")
@@ -117,7 +122,11 @@ def bring_back_a_part(operator: ClusterOperator) -> None:
 
 @action(6, AREAS, when=is_at_ease)
 def lose_everything(operator: ClusterOperator) -> None:
-    """Restores the backup, mostly onto new machines, and sometimes after a detour through a single server."""
+    """Restores the backup, mostly onto new machines, and sometimes after a detour through a single server.
+
+    `cairn-cluster recover` needs SSH and systemd. So the operator runs what it runs on the machines: `cairn restore` on
+    one metadata node, and `cairn recover` after the start.
+    """
     if operator.random.random() < 0.7:
         must_succeed(operator.admin("backup", "now", "--wait"), "command")
         operator.write()
@@ -132,19 +141,25 @@ def lose_everything(operator: ClusterOperator) -> None:
     operator.counts[f"way: {restore.__name__.replace('_', ' ')}"] += 1
     if restore is not restore_under_old_processes:
         operator.close()
+        expect_report(
+            operator.shell,
+            operator.consult,
+            lambda report: "cairn-cluster recover" in report.text,
+            "the cluster's tool",
+        )
         if operator.random.random() < 0.3:
             point_ms = work_on_a_server(operator, point_ms)
         get_new_machines(operator)
     restore(operator, point_ms)
     operator.script("up")
-    must_succeed(operator.admin("restore", "--wait", "--timeout", f"{RECOVERY_SECONDS}s"))
+    if (report := operator.run_recover("--yes")).is_real is not False or report.fields["unreadable_versions"]:
+        raise Violation("recovered", f"the restored cluster is not whole and undecided\n{report}")
     if difference := operator.model.give_up(point_ms / 1000, operator.client()):
         raise Violation("backup", f"in the restored cluster, {difference.description}")
     operator.expect(lambda status: status.reports({"quiet"}), "unnoticed", "the restored cluster is not quiet")
     operator.check_claim(UNUSED)
-    ending = ["recover", "--cluster", str(operator.cluster.directory / "cluster.json"), "--real"]
-    shown = f"cairn {quoted(ending)}"
-    must_succeed(operator.shell.call([BINARY, *ending], operator.cluster.script_environment, shown), "recovered")
+    if not (report := operator.run_recover("--real")).is_done or not report.is_real:
+        raise Violation("recovered", f"the cluster has not become the real one\n{report}")
 
 
 def get_new_machines(operator: ClusterOperator) -> None:
@@ -246,15 +261,17 @@ def restore_under_old_processes(operator: ClusterOperator, point_ms: int) -> Non
 
 
 @contextlib.contextmanager
-def restored_server(operator: ClusterOperator, point_ms: int) -> Iterator[tuple[Machine, Callable[[], str | None]]]:
-    """Yields a new single server, and a function that restores and starts it, and returns the fault."""
+def restored_server(
+    operator: ClusterOperator, point_ms: int, *command: str
+) -> Iterator[tuple[Machine, Callable[[], str | None]]]:
+    """Yields a new single server, and a function that restores it with `command`, starts it, and returns the fault."""
     root = operator.new_place("server")
     configuration = Configuration([root / "disk"], root / "master.key", {DESTINATION: str(operator.backup)})
     server = Machine(operator.shell, root.name, root, root, configuration)
     operator.shell.run(f"cp -p {operator.cluster.master_key} {root}")
 
     def restore() -> str | None:
-        result = server.cairn("restore", "--from", operator.backup, "--point", point_ms, *configuration.arguments())
+        result = server.cairn(*command, "--from", operator.backup, "--point", point_ms, *configuration.arguments())
         if result.returncode:
             return f"the restore onto one server fails: {last_lines(result.stderr)}"
         if refusal := server.start_or_get_refusal():
@@ -271,11 +288,11 @@ def restored_server(operator: ClusterOperator, point_ms: int) -> Iterator[tuple[
 
 def work_on_a_server(operator: ClusterOperator, point_ms: int) -> int:
     """Replaces the lost cluster by one server for a while. Returns the point of that server's last backup."""
-    with restored_server(operator, point_ms) as (server, restore):
+    with restored_server(operator, point_ms, "recover", "--yes") as (server, restore):
         if fault := restore():
             raise Violation("backup", fault)
         assert not operator.model.give_up(point_ms / 1000, server.client)
-        must_succeed(server.admin("promote"), "command")
+        must_succeed(server.cairn("recover", "--real", *server.configuration.arguments()), "recovered")
         operator.shell.comment(f"{server.name} gets the object from-the-server")
         operator.model.write(server.client, "from-the-server", operator.random.randbytes(70_000))
         must_succeed(server.admin("backup", "now", "--wait"), "command")
@@ -283,7 +300,7 @@ def work_on_a_server(operator: ClusterOperator, point_ms: int) -> int:
 
 
 def restore_onto_a_server(operator: ClusterOperator, point_ms: int) -> str | None:
-    with restored_server(operator, point_ms) as (server, restore):
+    with restored_server(operator, point_ms, "restore") as (server, restore):
         return restore() or find_miscount(operator.status(), point_ms, server.client)
 
 

@@ -7,8 +7,8 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
-from cluster import CLAIMS, ClusterOperator, action
-from play import AREAS, RECOVERY_SECONDS, Claim, Mistake
+from cluster import CLAIMS, UNREACHABLE, ClusterOperator, action
+from play import AREAS, RECOVERY_SECONDS, Claim
 from shell import last_lines
 from status import Status
 from violation import Violation
@@ -53,7 +53,13 @@ def may_get_second_disks(operator: ClusterOperator) -> bool:
 @action(2, AREAS, when=lambda operator: not operator.mistakes)
 def pull_a_disk(operator: ClusterOperator) -> None:
     disk = operator.random.choice(disks_in_service(operator))
-    operator.mistakes.append(Mistake(f"{disk[1]} pulled", pull(operator, [disk])))
+    node, path = disk
+    kinds = {"disk-missing", "disk-out-of-service"}
+    operator.leave_damaged(
+        f"{path} pulled",
+        lambda report: report.reports(kinds, path) or report.reports(UNREACHABLE, node),
+        pull(operator, [disk]),
+    )
 
 
 @action(3, AREAS, when=may_get_second_disks)

@@ -5,16 +5,18 @@ import itertools
 import math
 import shutil
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+import recovery
 import remedies
 from client import ACCESS_KEY, BUCKET, SECRET_KEY, Client
 from inbox import Inbox
 from key_model import ARCHIVE_PREFIX
 from machine import Configuration, Machine
-from play import RECOVERY_SECONDS, Claim, Operator, Repertoire
+from play import RECOVERY_SECONDS, Claim, Mistake, Operator, Repertoire
+from report import Report, expect_report
 from shell import Shell
 from status import Status
 from violation import Violation
@@ -51,6 +53,8 @@ class Owner(Operator):
         self.harmed: set[Path] = set()
         # Those of them whose files the operator has changed. Only these may need to be replaced.
         self.spoiled: set[Path] = set()
+        # Intact disks that are unmounted, with the mistake whose end mounts each again.
+        self.away: dict[Path, Mistake] = {}
         # Kinds of `remedies.GRAVE` findings for which the operator has given a reason.
         self.provoked: set[str] = set()
         # The operator's safe copy of the key file.
@@ -151,6 +155,15 @@ class Owner(Operator):
                 raise Violation("process", "the server has ended without a reason")
             self.start()
         return self.machine.status()
+
+    def consult(self) -> Report:
+        """Returns what `cairn recover` finds on the running server."""
+        if not self.machine.is_running:
+            self.status()
+        return recovery.consult(self)
+
+    def expect_report(self, condition: Callable[[Report], object], what: str) -> None:
+        expect_report(self.shell, self.consult, condition, what)
 
     def start(self) -> None:
         remedies.start(self)

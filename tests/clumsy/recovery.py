@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import json
 import math
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from shell import last_lines
+from report import Report
 from violation import Violation
 
 if TYPE_CHECKING:
@@ -23,15 +22,33 @@ def words(owner: Owner, *options: object) -> list[object]:
     return ["recover", *owner.machine.configuration.arguments(), "--json", *options]
 
 
-def run(owner: Owner, *options: object) -> dict:
-    """Returns the report of a recovery that has no reason to fail. It may leave work open, such as an unmounted disk."""
-    result = owner.machine.cairn(*words(owner, *options))
-    if result.returncode not in (0, 2) or not result.stdout:
-        raise Violation("recovered", f"`cairn recover` fails: {last_lines(result.stderr, 12)}")
-    report = json.loads(result.stdout)
-    for proposal in report["proposals"]:
+def consult(owner: Owner) -> Report:
+    """Returns the report of a dry run, which may have failed."""
+    return Report(owner.machine.cairn(*words(owner, "--dry-run"), is_shown=False))
+
+
+def attempt(owner: Owner, *options: object) -> Report:
+    report = Report(owner.machine.cairn(*words(owner, *options)))
+    for proposal in report.proposals:
         owner.counts[f"way: {proposal['way']}"] += 1
     return report
+
+
+def run(owner: Owner, *options: object) -> dict:
+    """Returns the report of a recovery that has no reason to fail. It may leave work open, such as an unmounted disk."""
+    if (report := attempt(owner, *options)).has_failed:
+        raise Violation("recovered", f"an error instead of a recovery\n{report}")
+    return report.fields
+
+
+def cash_without_loss(owner: Owner, report: dict) -> None:
+    """Compares the started server after damage within the parity, which excuses no loss, whatever was proposed."""
+    if any(proposal["losses"] for proposal in report["proposals"]):
+        owner.provoked.add("quiet")
+    difference = owner.model.compare(owner.client())
+    is_all_readable = report["unreadable_versions"] == 0 and not owner.mistakes
+    if difference and (is_all_readable or not difference.is_unavailable):
+        raise Violation("recovered", f"after {report['proposals']}, {difference.description}")
 
 
 def has_several_histories(owner: Owner) -> bool:

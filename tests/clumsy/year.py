@@ -21,6 +21,8 @@ DAY_SECONDS = 86_400
 YEAR_DAYS = 365
 # Number of backups that are made while the time between two steps passes.
 BACKUPS_PER_STEP = 3
+# Time for which the points are watched while the schedule attempts a backup into the full place.
+SCHEDULE_SECONDS = 5
 DESTINATION_BYTES = 1 << 30
 DUMP_BYTES = 2_000_000
 CLONE_NEWNS, CLONE_NEWUSER = 0x20000, 0x10000000
@@ -109,6 +111,13 @@ class YearOwner(Owner):
         listed = json.loads(result.stdout)["points"]
         return {point["number"]: point for point in listed if point["is_of_present_history"]}
 
+    def lasting_points(self) -> set[int]:
+        """Returns the unharmed points that do not expire in the next minutes."""
+        soon_ms = (time.time() + self.machine.clock.offset_seconds + 600) * 1000
+        return {
+            number for number, point in self.points().items() if point["kept_until_ms"] > soon_ms
+        } & self.saved.keys()
+
     def check_retention(self, newest: int) -> None:
         """Compares the points after a backup with the settings, and with the expiries that were shown before."""
         self.counts["claim: retention"] += 1
@@ -181,8 +190,17 @@ def forget_all_but_the_newest(owner: YearOwner) -> None:
     owner.must("backup", "forget", *sorted(owner.points())[:-1], "--yes")
 
 
-def shorten_the_retention(owner: YearOwner) -> None:
+def lower_the_retention(owner: YearOwner) -> None:
+    """The schedule must delete nothing for this. Without a terminal, the next `backup now --wait` makes room."""
+    kept = owner.lasting_points()
     owner.must("config", "set", "backup.retention=1ms", "--unset", "backup.keep")
+    owner.machine.admin("backup", "now")
+    if owner.watch(lambda _: kept - owner.points().keys(), SCHEDULE_SECONDS):
+        raise Violation("retention", f"the schedule has deleted {sorted(kept - owner.points().keys())}")
+
+
+def shorten_the_retention(owner: YearOwner) -> None:
+    lower_the_retention(owner)
     owner.must("backup", "prune", "--shorten", "--yes")
 
 
@@ -192,18 +210,19 @@ def enlarge_the_destination(owner: YearOwner) -> None:
 
 @action(8, ["backup"], when=has_calm_year)
 def fill_the_destination(owner: YearOwner) -> None:
-    """A dump that is replaced before each backup fills the place. The operator takes one of the status's ways out."""
+    """A dump that is replaced before each backup fills the place. The operator takes one of the reported ways out."""
     for _ in range(4):
         owner.put("dump", owner.random.randbytes(DUMP_BYTES))
         last_good = owner.back_up()
     owner.resize_destination(shutil.disk_usage(owner.share).used + DUMP_BYTES // 4)
     owner.expect(lambda status: status.reports({"backup-space"}), "unnoticed", "the next backup will not fit")
     owner.put("dump", owner.random.randbytes(DUMP_BYTES))
-    # Expired points may make room.
+    # Expired points may make room, and so may those from before `set_retention` that only their own retention keeps.
     if owner.machine.admin("backup", "now", "--wait").returncode:
-        owner.expect(lambda status: status.reports(BACKUP_FINDINGS), "unnoticed", "the destination is full")
+        owner.expect_report(lambda report: report.reports(BACKUP_FINDINGS), "the full destination")
         owner.restore_point(last_good)
-        owner.random.choice((forget_all_but_the_newest, shorten_the_retention, enlarge_the_destination))(owner)
+        ways = (forget_all_but_the_newest, shorten_the_retention, enlarge_the_destination, lower_the_retention)
+        owner.random.choice(ways)(owner)
         owner.back_up()
     enlarge_the_destination(owner)
     owner.set_retention()
@@ -214,12 +233,11 @@ def fill_the_destination(owner: YearOwner) -> None:
 def mistype_the_retention(owner: YearOwner) -> None:
     """A setting alone deletes no point before its time."""
     owner.back_up()
-    soon_ms = (time.time() + owner.machine.clock.offset_seconds + 600) * 1000
-    kept = {number for number, point in owner.points().items() if point["kept_until_ms"] > soon_ms}
+    kept = owner.lasting_points()
     owner.must("config", "set", "backup.retention=30s", "--unset", "backup.keep")
     owner.back_up()
     owner.must("backup", "prune", "--yes")
     owner.must("backup", "prune", "--shorten", "--dry-run")
-    if gone := (kept & owner.saved.keys()) - owner.points().keys():
+    if gone := kept - owner.points().keys():
         raise Violation("retention", f"a lower setting has deleted {sorted(gone)}")
     owner.set_retention()

@@ -61,6 +61,10 @@ def unmount_the_backup(owner: Owner) -> None:
     shelf = owner.new_place("shelf")
 
     def mount() -> None:
+        # A quiet store does not use its place, and so cannot miss it.
+        owner.expect_report(
+            lambda report: report.reports(BACKUP_FINDINGS) or report.is_real is False, "the place of the backup"
+        )
         if any(path.is_file() for path in owner.backup.rglob("*")):
             raise Violation("guess", "the server has written a backup into the empty mount point")
         owner.shell.run(f"rm -r {owner.backup}; mv {shelf} {owner.backup}")

@@ -30,10 +30,20 @@ def put_in(owner: Owner, files: Path, disk: Path) -> None:
 
 def put_back_later(owner: Owner, files: Path, disk: Path) -> None:
     def put_back() -> None:
+        del owner.away[disk]
+        # For a server that refuses to start, the command has named the disk already.
+        if owner.machine.is_running:
+            owner.expect_report(lambda report: report.needs_disk(disk), f"the disk of {disk}")
         with owner.stopped(0.4):
             put_in(owner, files, disk)
 
-    owner.mistakes.append(Mistake("a disk is away", put_back, ["disks"]))
+    owner.away[disk] = Mistake("a disk is away", put_back, ["disks"])
+    owner.mistakes.append(owner.away[disk])
+
+
+def overlook(owner: Owner, name: str) -> None:
+    """Leaves damage to disks alone while other steps go on. `cairn recover` deals with it once no mistake is left."""
+    owner.mistakes.append(Mistake(name, lambda: None, ["disks"]))
 
 
 def has_halves(owner: Owner) -> bool:
@@ -66,14 +76,15 @@ def replace_a_dead_disk(owner: Owner) -> None:
     with owner.stopped(0.3):
         take_out(owner, disk)
     owner.write()
+    owner.expect_report(lambda report: report.needs_disk(disk), f"the disk of {disk}")
+    remedies.put_in_an_empty_disk(owner, disk)
     if owner.random.random() < 0.5:
-        remedies.replace_disk(owner, disk)
-        return
-    owner.shell.run(f"mkdir -p {disk}")
-    owner.machine.kill_during(owner.random.uniform(0.01, 0.15), "disk", "replace", disk)
-    owner.start()
-    if not owner.status().uses(disk):
-        owner.must("disk", "replace", disk)
+        owner.spoiled.add(disk)
+        owner.machine.run_for(owner.random.uniform(0.05, 0.5), *recovery.words(owner, "--yes", "--new-disk", disk))
+        owner.machine.kill()
+        owner.start()
+    else:
+        remedies.use_new_disk(owner, disk)
 
 
 def disks_with_old_copy(owner: Owner) -> list[Path]:
@@ -89,14 +100,8 @@ def put_back_an_old_copy_of_a_disk(owner: Owner) -> None:
     with owner.stopped(0.7):
         shelf = take_out(owner, disk)
         put_in(owner, old, disk)
-        owner.mistakes.append(Mistake("a disk is an old copy", lambda: remove_if_refused(owner, disk), ["disks"]))
+        overlook(owner, "a disk is an old copy")
     owner.shell.run(f"rm -r {shelf}")
-
-
-def remove_if_refused(owner: Owner, disk: Path) -> None:
-    """Takes out a spoiled disk with which the server does not start. A running server must repair or report it."""
-    if not owner.machine.is_running:
-        take_out(owner, disk)
 
 
 @action(4, ["disks"], when=has_halves)
@@ -128,9 +133,7 @@ def read_disks_elsewhere(owner: Owner) -> None:
     with owner.stopped(0.6):
         for directory, disk in zip(directories, disks, strict=True):
             put_in(owner, laptop.outside(directory), disk)
-        owner.mistakes.append(
-            Mistake("disks have run elsewhere", lambda: [remove_if_refused(owner, disk) for disk in disks], ["disks"])
-        )
+        overlook(owner, "disks have run elsewhere")
 
 
 @action(3, ["disks", "backup"], when=has_halves)
@@ -148,6 +151,9 @@ def go_on_with_the_outdated_half(owner: Owner) -> None:
     refusal = owner.machine.start_or_get_refusal()
     if not refusal or "cairn recover" not in refusal:
         raise Violation("guess", "the server does not ask before it goes on with disks that lack changes")
+    report = recovery.consult(owner)
+    if not all(map(report.needs_disk, newer)):
+        raise Violation("undiagnosed", f"the other disks would save the changes, but are not asked for\n{report}")
     recovery.bring_back(owner)
     owner.spoiled.update(newer)
     owner.write()
@@ -156,10 +162,6 @@ def go_on_with_the_outdated_half(owner: Owner) -> None:
         with owner.stopped(0.4):
             for shelf, disk in zip(newer_shelves, newer, strict=True):
                 put_in(owner, shelf, disk)
-            owner.mistakes.append(
-                Mistake(
-                    "given-up disks are back", lambda: [remove_if_refused(owner, disk) for disk in newer], ["disks"]
-                )
-            )
+            overlook(owner, "given-up disks are back")
 
     owner.mistakes.append(Mistake("a disk is away", put_back, ["disks"]))

@@ -3,10 +3,9 @@
 from pathlib import Path
 
 from owner import Owner, action
-from play import Mistake
 from violation import Violation
 
-from actions.disks import remove_if_refused
+from actions.disks import overlook
 
 # Kinds of files in a data directory. The kind is drawn first, because some have many more files than others.
 KINDS = (
@@ -48,7 +47,7 @@ def damage_a_file(owner: Owner) -> None:
     with owner.stopped():
         if file := draw_file(owner, disk, KINDS):
             damage(owner, file, owner.old_version(file))
-        owner.mistakes.append(Mistake("a file is damaged", lambda: remove_if_refused(owner, disk), ["disks"]))
+        overlook(owner, "a file is damaged")
 
 
 @action(1.5, ["disks"], when=lambda owner: owner.can_spare_a_disk)

@@ -5,6 +5,7 @@ from pathlib import Path
 
 from owner import Owner, action
 from play import MASTER_KEYS_MAX, RECOVERY_SECONDS, ROTATION_SECONDS, Mistake
+from remedies import mend_key_files
 from status import Status
 from violation import Violation
 
@@ -78,11 +79,6 @@ def damage_a_key_file(owner: Owner) -> None:
     file = owner.random.choice(owner.key_files())
     if file.parent in owner.disks:
         owner.harmed.add(file.parent)
-
-    def put_back() -> None:
-        if file.parent.exists():
-            owner.write_keys([file])
-
     with owner.stopped(0.3):
         damage(owner, file, owner.old_version(file))
-        owner.mistakes.append(Mistake(DAMAGED, put_back, ["keys"]))
+        owner.mistakes.append(Mistake(DAMAGED, lambda: mend_key_files(owner), ["keys"]))

@@ -2,8 +2,9 @@
 
 from pathlib import Path
 
+import recovery
 from owner import Owner, action
-from remedies import has_findings
+from remedies import has_findings, use_new_disk
 from violation import Violation
 
 
@@ -58,7 +59,7 @@ def mistype_a_directory(owner: Owner) -> None:
 
 @action(1, ["disks"], when=lambda owner: len(owner.machine.configuration.directories) > 1 and not owner.mistakes)
 def give_a_dead_disk_a_new_path(owner: Owner) -> None:
-    """A playbook edits the list of directories and restarts the server. The operator then follows the status."""
+    """A playbook edits the list of directories and restarts the server. The operator then runs `cairn recover`."""
     directories = owner.machine.configuration.directories
     dead = owner.random.choice(directories)
     if str(dead) not in map(str, owner.machine.server.arguments):
@@ -73,7 +74,8 @@ def give_a_dead_disk_a_new_path(owner: Owner) -> None:
     if any(new.iterdir()):
         raise Violation("guess", f"the server has written to {new}, while {dead} is missing")
     owner.write()
-    owner.must(*command.split())
+    owner.expect_report(lambda report: report.needs_disk(new), f"the disk of {new}")
+    use_new_disk(owner, new)
 
 
 @action(1, ["disks"], when=lambda owner: not owner.mistakes)
@@ -110,5 +112,8 @@ def start_before_the_disks_are_mounted(owner: Owner) -> None:
     owner.shell.run(f"mv {owner.root}/mnt unmounted; mkdir -p {mounts}")
     if owner.machine.try_start():
         raise Violation("guess", "the server has made a new store in the empty mount points of its disks")
+    report = recovery.attempt(owner, "--yes")
+    if report.proposals or not all(map(report.needs_disk, owner.machine.configuration.directories)):
+        raise Violation("undiagnosed", f"the disks are only unmounted, but are not asked for\n{report}")
     owner.shell.run(f"rm -r {owner.root}/mnt; mv unmounted {owner.root}/mnt")
     owner.start()

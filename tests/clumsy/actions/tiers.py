@@ -59,6 +59,7 @@ def stop_the_tier(owner: Owner) -> None:
             raise Violation("unnoticed", "`cairn admin fsck` passes without the cold tier")
         if owner.status().reports({"unreadable-versions"}):
             raise Violation("false-alarm", "the objects in a tier that is away count as lost")
+        owner.expect_report(lambda report: report.reports({"tier-failing"}), "the tier")
         owner.tier.start()
         await_archiving(owner, key)
         expect_content(owner, key, content)
@@ -75,6 +76,7 @@ def lose_an_object_in_the_tier(owner: Owner) -> None:
         (copy,) = (name for name in set(owner.tier_objects()) - before if "/mark-" not in name)
         stored = owner.tier.client.request("GET", copy).content
         spoil_and_notice(owner, key, copy, stored)
+        owner.expect_report(lambda report: report.reports({"unreadable-versions"}), "the lost object")
         remedy = owner.random.choice(("put back", "give up", "restore" if point else "put back"))
         if remedy == "give up":
             owner.must("fsck", "--give-up", f"{BUCKET}/{key}", "--yes")
