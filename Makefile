@@ -130,7 +130,8 @@ topologies: setup-test ## repeat the S3 tests against a cluster, whole and witho
 
 docs: ## update the generated tables of the manual
 	@.ci/setup
-	$(XTASK) docs
+	$(CARGO) build $$RELEASE $$LOCKED --workspace --bin cairn
+	$(XTASK) docs "$$BUILT/cairn"
 
 book: ## build the manual as a site with search, and check its links: target/book/index.html
 	@.ci/setup book

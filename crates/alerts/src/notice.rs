@@ -26,6 +26,9 @@ pub struct Alert {
     pub cure: String,
     /// Complete command for the cure.
     pub command: Option<String>,
+    /// Section of the manual about the kind; empty in an alert that an earlier release has stored.
+    #[serde(default)]
+    pub manual: String,
     /// Time at which the finding was first noticed.
     #[serde(rename = "since_ms", with = "millis")]
     pub since: Timestamp,
@@ -74,6 +77,7 @@ impl Alert {
         self.consequence == other.consequence
             && self.cure == other.cure
             && self.command == other.command
+            && self.manual == other.manual
     }
 
     /// Whether both describe the same finding, possibly at different times.
@@ -133,6 +137,7 @@ impl Notice {
             consequence: "One more failure loses data.".to_owned(),
             cure: "Mount it, or replace it.".to_owned(),
             command: Some(format!("cairn admin disk replace {path}")),
+            manual: "reference/findings.md#disk-missing".to_owned(),
             since: Timestamp::from_millis(1_800_000_000_000),
         };
         let lasting = (change != Change::Ended).then(|| alert.clone());

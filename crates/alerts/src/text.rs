@@ -107,6 +107,9 @@ impl Notice {
         }
         let command = alert.command.as_deref();
         paragraphs.extend(command.map(|command| format!("    {}", one_line(command))));
+        if !alert.manual.is_empty() {
+            paragraphs.push(format!("Manual: {}", one_line(&alert.manual)));
+        }
         paragraphs.join("\n\n")
     }
 
@@ -245,7 +248,8 @@ mod tests {
             notice.text(),
             "Problem: Disk missing: /mnt/d2\n/mnt/d2 is missing\nSince 2027-01-15 08:00 UTC (90 min ago).\n\n\
              Consequence: One more failure loses data.\n\nWhat to do: Mount it, or replace it.\n\n    \
-             cairn admin disk replace /mnt/d2\n\nSent by Cairn (nas) at 2027-01-15 09:30 UTC."
+             cairn admin disk replace /mnt/d2\n\nManual: reference/findings.md#disk-missing\n\n\
+             Sent by Cairn (nas) at 2027-01-15 09:30 UTC."
         );
     }
 

@@ -173,6 +173,12 @@ pub enum Command {
         #[arg(value_name = "DIR")]
         directory: PathBuf,
     },
+    /// Print a generated part of the manual's reference as Markdown.
+    #[command(hide = true)]
+    Reference {
+        /// Part to print.
+        part: crate::manual::ReferencePart,
+    },
     /// Decode the first rows of a Parquet file for the console, which starts this command itself.
     #[command(hide = true, name = "parquet-head")]
     ParquetHead,

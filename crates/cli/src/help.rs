@@ -22,7 +22,7 @@ const EXAMPLE_LEN_MAX: usize = 78;
 
 /// Headings of `cairn admin --help`, each with its commands.
 #[rustfmt::skip]
-const GROUPS: &[(&str, &[&str])] = &[
+pub(crate) const GROUPS: &[(&str, &[&str])] = &[
     ("Everyday commands", &["status", "watch", "bucket", "grant", "revoke", "access", "user", "disk", "capacity", "config"]),
     ("Load, slow requests and logs", &["top", "requests", "trace", "activity", "log-level"]),
     ("Access", &["access-key", "explain", "iam", "account", "provision", "rotate"]),
@@ -215,17 +215,6 @@ mod tests {
         for (path, noun) in descendants(&command(), "cairn") {
             if path != "cairn admin" && noun.has_subcommands() && !needs_verb.contains(&&*path) {
                 assert!(parse(&path).is_ok(), "{path}");
-            }
-        }
-    }
-
-    #[test]
-    fn reference_names_every_command() {
-        let reference = include_str!("../../../docs/reference/commands.md");
-        for (path, _) in descendants(&command(), "cairn") {
-            if let Some(("cairn" | "cairn admin", _)) = path.rsplit_once(' ') {
-                let spans = [format!("`{path}`"), format!("`{path} ")];
-                assert!(spans.iter().any(|span| reference.contains(span)), "{path}");
             }
         }
     }

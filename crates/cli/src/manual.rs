@@ -1,4 +1,6 @@
-//! Manual pages and shell completions, generated from the definition of the command line.
+//! Manual pages, shell completions and the manual's reference, generated from the program's own definitions.
+
+mod reference;
 
 use std::fs;
 use std::path::Path;
@@ -11,6 +13,8 @@ use clap_complete::Shell;
 use crate::help;
 use crate::text::write_stdout;
 
+pub use reference::ReferencePart;
+
 /// Words in the names of values that may be paths, although their type is text.
 const PATH_NAMES: [&str; 5] = ["DIR", "DISK", "FILE", "PATH", "PLACE"];
 
@@ -22,6 +26,15 @@ pub fn write_pages(directory: &Path) -> Result<ExitCode> {
     fs::create_dir_all(directory)
         .and_then(|()| clap_mangen::generate_to(help::command(), directory))
         .with_context(|| format!("cannot write the manual pages into {}", directory.display()))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Runs `cairn reference`: prints a generated part of the manual as Markdown.
+///
+/// # Errors
+/// When standard output cannot be written.
+pub fn print_reference(part: ReferencePart) -> Result<ExitCode> {
+    write_stdout(part.markdown())?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -80,6 +80,7 @@ pub fn run(commit: Option<&str>) -> ExitCode {
         Command::Admin(admin) => operator::admin(admin, &SERVER_COMMANDS),
         Command::Completions { shell } => manual::print_completions(*shell),
         Command::Manpage { directory } => manual::write_pages(directory),
+        Command::Reference { part } => manual::print_reference(*part),
         Command::ParquetHead => Ok(cairn_console::decode_parquet()),
     };
     let is_json = matches!(&arguments.command, Command::Admin(admin) if admin.json);

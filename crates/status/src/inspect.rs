@@ -4,8 +4,8 @@
 //! Both steps call checks, which are grouped by subject: `alerts`, `backup`, `buckets`, `disks`, `feeds`, `keys`,
 //! `metadata`, `processes`, `redundancy`, `settings`, `tiers` and `writes`. `unchecked` reports the parts that could not be collected.
 //!
-//! A new finding needs a check in the module of its subject, a row of `FindingKind`, one in the table of
-//! `cairn_admin_api::status::advice`, and one in `docs/operate/monitoring.md`.
+//! A new finding needs a check in the module of its subject, and a row in the table of `FindingKind`, from which
+//! `make docs` writes its section of the manual.
 
 pub(crate) mod alerts;
 pub mod backup;

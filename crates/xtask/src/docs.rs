@@ -47,6 +47,27 @@ pub const METRICS: GeneratedTable = GeneratedTable {
     end: "<!-- metrics:end -->",
 };
 
+/// Parts that the server prints, each with its argument for `cairn reference`. Linking their crates would make this
+/// tool as slow to build as the server. So a test of `cairn-cli`, not `tidy`, checks that they are current.
+pub const PRINTED_BY_SERVER: [(&str, GeneratedTable); 2] = [
+    (
+        "commands",
+        GeneratedTable {
+            page: "docs/reference/commands.md",
+            begin: "<!-- commands:begin -->",
+            end: "<!-- commands:end -->",
+        },
+    ),
+    (
+        "findings",
+        GeneratedTable {
+            page: "docs/reference/findings.md",
+            begin: "<!-- findings:begin -->",
+            end: "<!-- findings:end -->",
+        },
+    ),
+];
+
 impl GeneratedTable {
     /// Returns `text` with `table` inserted between the markers, replacing the old table. Returns `None`
     /// unless each marker occurs exactly once, with `begin` before `end`.
@@ -76,6 +97,20 @@ pub fn metrics() -> String {
         }
     };
     TABLE.iter().map(|row| list_item(&item(row))).collect()
+}
+
+/// Wraps each line of Markdown at the width of the manual, except for the rows of tables.
+pub fn wrap_prose(markdown: &str) -> String {
+    let mut text = String::new();
+    for line in markdown.lines() {
+        if line.starts_with('|') {
+            text.push_str(line);
+            text.push('\n');
+        } else {
+            text.push_str(&wrap(line, ""));
+        }
+    }
+    text
 }
 
 /// Formats an item of a Markdown list, wrapped at [`COLUMNS`].
@@ -145,6 +180,16 @@ mod tests {
         assert_eq!(
             list_item(&format!("{word} a b")),
             format!("- {word} a\n  b\n")
+        );
+    }
+
+    #[test]
+    fn prose_is_wrapped_but_rows_are_not() {
+        let word = "x".repeat(COLUMNS);
+
+        assert_eq!(
+            wrap_prose(&format!("{word} a\n\n| {word} |\n")),
+            format!("{word}\na\n\n| {word} |\n")
         );
     }
 

@@ -10,7 +10,7 @@ use std::env;
 use std::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 use cairn_runtime::error_chain;
 use cairn_xtask::compatibility::{self, Compatibility};
@@ -23,15 +23,17 @@ const USAGE: u8 = 2;
 const HELP: &str = "\
 usage: xtask <command>
 
-  tidy      check the architecture and house rules that no other tool checks
-  docs      update the generated tables in docs/: S3 operations, test suite results, metrics";
+  tidy           check the architecture and house rules that no other tool checks
+  docs [SERVER]  update the generated tables in docs/: S3 operations, test suite results, metrics;
+                 with the path of the program cairn, also commands and findings";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let result = match arguments.as_slice() {
         ["tidy"] => workspace().and_then(|root| run_tidy(&root)),
-        ["docs"] => workspace().and_then(|root| run_docs(&root)),
+        ["docs"] => workspace().and_then(|root| run_docs(&root, None)),
+        ["docs", server] => workspace().and_then(|root| run_docs(&root, Some(Path::new(server)))),
         _ => {
             eprintln!("{HELP}");
             return ExitCode::from(USAGE);
@@ -56,7 +58,7 @@ fn run_tidy(root: &Path) -> Result<ExitCode, Box<dyn Error>> {
     })
 }
 
-fn run_docs(root: &Path) -> Result<ExitCode, Box<dyn Error>> {
+fn run_docs(root: &Path, server: Option<&Path>) -> Result<ExitCode, Box<dyn Error>> {
     let read = |file: &str| fs::read_to_string(root.join(file));
     let published = read(compatibility::PUBLISHED)?;
     let results = read(compatibility::RESULTS)?;
@@ -67,12 +69,18 @@ fn run_docs(root: &Path) -> Result<ExitCode, Box<dyn Error>> {
             compatibility::RESULTS
         )
     })?;
-    for (place, table) in [
+    let mut tables = vec![
         (docs::OPERATIONS, docs::operations()),
         (docs::REQUESTS, docs::requests()),
         (docs::METRICS, docs::metrics()),
         (docs::TEST_SUITE, results.headline()),
-    ] {
+    ];
+    if let Some(server) = server {
+        for (part, place) in docs::PRINTED_BY_SERVER {
+            tables.push((place, docs::wrap_prose(&reference(server, part)?)));
+        }
+    }
+    for (place, table) in tables {
         let current = place.fill(&read(place.page)?, &table).ok_or_else(|| {
             let docs::GeneratedTable { page, begin, end } = place;
             format!("{page} must contain `{begin}` and then `{end}`, each exactly once")
@@ -81,6 +89,19 @@ fn run_docs(root: &Path) -> Result<ExitCode, Box<dyn Error>> {
     }
     write_if_changed(&root.join(compatibility::PAGE), &results.page())?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the output of `cairn reference PART`.
+fn reference(server: &Path, part: &str) -> Result<String, Box<dyn Error>> {
+    let failure = |cause: &str| format!("run `{} reference {part}`: {cause}", server.display());
+    let output = Command::new(server)
+        .args(["reference", part])
+        .output()
+        .map_err(|error| failure(&error.to_string()))?;
+    if !output.status.success() {
+        return Err(failure(String::from_utf8_lossy(&output.stderr).trim()).into());
+    }
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 /// Writes `text` to a file. A file that already contains it is not touched, so that its modification time is

@@ -1,6 +1,6 @@
 # Alerting rules for a Prometheus that scrapes the console of every process in a job named `cairn`.
 # The label `namespace` tells several stores apart. The Helm chart selects its release's job and namespace instead.
-# docs/operate/monitoring.md explains the kinds of problems and warnings. The target "sns" stands for the topics of
+# docs/reference/findings.md explains the kinds of problems and warnings. The target "sns" stands for the topics of
 # users, and the node "dev" for a single server.
 # If one disk takes longer than 6 hours to rebuild, raise the time of CairnUnderReplicated.
 groups:

@@ -62,7 +62,7 @@ class Monitoring(Case):
         self.succeeds(tools.promtool(), "test", "rules", directory / "test.yaml")
 
     def test_metrics_and_kinds_of_problems_agree_with_the_manual(self) -> None:
-        pages = ("operate/monitoring.md", "reference/metrics.md")
+        pages = ("reference/findings.md", "reference/metrics.md")
         manual = "".join((REPOSITORY / "docs" / page).read_text() for page in pages)
         alerts = {rule["alert"]: rule["expr"] for group in self.rules()["groups"] for rule in group["rules"]}
         text = " ".join([*alerts.values(), *self.queries()])

@@ -2,12 +2,17 @@
 //! alerts all show this text.
 
 mod format;
-mod table;
 
 use std::path::Path;
 
+use super::kinds::Severity;
 use super::{ClusterStatus, DiskStateName, Finding, FindingKind, Subject};
 pub use format::{Advice, Rank};
+
+/// Cure of a finding whose check has given none.
+const USUAL_CURE: &str = "remove the cause; Cairn keeps checking, and notices when it is gone";
+
+const NODE_MAKES_NO_BACKUP: &str = "A node whose keys open no secret makes no backups. They go on only while another metadata node has the key.";
 
 /// Kinds of findings that take a disk, or some of its contents, out of use.
 const LOSSES: [FindingKind; 7] = [
@@ -27,19 +32,19 @@ impl ClusterStatus {
             return advice.clone();
         }
         let kind = finding.kind.known();
-        let row = kind.map(|kind| table::row(kind, self.server.is_some()));
+        let row = kind.map(|kind| kind.row(self.server.is_some()));
         let is_key_of_node = self.is_key_of_metadata_node(finding);
         let rank = match &row {
             _ if self.is_effect(finding) => Rank::Effect,
             _ if finding.warning => Rank::Warning,
-            Some(row) if row.is_outage && !is_key_of_node => Rank::Outage,
+            Some(row) if row.severity == Severity::Outage && !is_key_of_node => Rank::Outage,
             _ => Rank::Cause,
         };
         let title = self
             .special_title(finding)
             .or(row.as_ref().map(|row| row.title));
         let consequence = if is_key_of_node {
-            table::NODE_MAKES_NO_BACKUP
+            NODE_MAKES_NO_BACKUP
         } else {
             row.map_or("", |row| row.consequence)
         };
@@ -51,7 +56,7 @@ impl ClusterStatus {
             rank: rank.into(),
             cause: sentence(&(cause + &self.device_clause(finding).unwrap_or_default())),
             consequence: consequence.to_owned(),
-            cure: sentence(cure.map_or(table::USUAL_CURE, |cure| &cure.action)),
+            cure: sentence(cure.map_or(USUAL_CURE, |cure| &cure.action)),
             command: cure.and_then(|cure| cure.command.clone()),
         }
     }

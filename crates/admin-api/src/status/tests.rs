@@ -136,7 +136,8 @@ fn words_of_a_later_release_are_passed_on() {
     sent["pools"][0]["profile"] = json!("16+4");
     sent["pools"][0]["storage_classes"] = json!(["STANDARD", "EXPRESS"]);
     sent["findings"] = json!([
-        {"kind": "disk-hot", "subject": "s1:/d", "warning": true, "message": "", "since_ms": null}
+        {"kind": "disk-hot", "subject": "s1:/d", "warning": true, "message": "", "since_ms": null,
+         "manual": "reference/findings.md#disk-hot"}
     ]);
 
     let status: ClusterStatus = serde_json::from_value(sent.clone()).unwrap();

@@ -149,6 +149,7 @@ fn entry(notice: &Notice, alert: &Alert, start: Timestamp, end: Timestamp) -> Va
             "consequence": alert.consequence,
             "cure": alert.cure,
             "command": alert.command.as_deref().unwrap_or_default(),
+            "manual": alert.manual,
         },
         "startsAt": format_time(start),
         "endsAt": format_time(end),

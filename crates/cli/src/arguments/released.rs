@@ -8,7 +8,7 @@ use clap::{Args, Command};
 use super::TargetArguments;
 
 /// Released spellings after `cairn admin`, each with its present form. No row is ever removed.
-const SPELLINGS: &[(&str, &str)] = &[
+pub(crate) const SPELLINGS: &[(&str, &str)] = &[
     ("disks", "disk"),
     ("add-disk", "disk add"),
     ("replace-disk", "disk replace"),

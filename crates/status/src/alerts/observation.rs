@@ -227,6 +227,7 @@ fn describe(status: &ClusterStatus, finding: &Finding, key: String, now: Timesta
         consequence,
         cure: advice.cure,
         command: advice.command,
+        manual: finding.manual.clone(),
         since: finding.since_ms.map_or(now, Timestamp::from_millis),
     };
     Observation {

@@ -66,6 +66,7 @@ fn finding(word: &str) -> (Key, Observation) {
         consequence: String::new(),
         cure: String::new(),
         command: None,
+        manual: String::new(),
         since: Timestamp::from_millis(0),
     };
     let degree = degree.parse().ok();

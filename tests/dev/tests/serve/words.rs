@@ -17,8 +17,11 @@ const FOREIGN_WORDS: [&str; 11] = [
     "shard",
 ];
 
-/// Returns the foreign words in a text. A path counts as one word.
+/// Returns the foreign words in a text. A path counts as one word. The sections of the manual are named after the
+/// released kinds of findings, so they are left out.
 fn foreign_words(text: &str) -> Vec<String> {
+    let lines = text.lines().filter(|line| !line.contains("  Manual: "));
+    let text = lines.collect::<Vec<_>>().join("\n");
     let text = text.to_lowercase().replace("out of service", "gone");
     let words = text.split(|letter: char| !letter.is_alphanumeric() && !"/._".contains(letter));
     let words = words.map(|word| word.trim_end_matches(['.', 's']).to_owned());
@@ -52,6 +55,10 @@ fn pulled_disk_is_explained_without_the_words_of_a_cluster() {
         "{text}"
     );
     assert!(text.contains(&format!("\n      {cure}\n")), "{text}");
+    assert!(
+        text.contains("\n    Manual: reference/findings.md#disk-"),
+        "{text}"
+    );
     assert!(text.contains("3 in service, 1 missing"), "{text}");
     assert!(!text.contains("waiting until"), "{text}");
 

@@ -38,6 +38,7 @@ pub(super) fn write_problems(
     let (first, rest) = shorten(problems, detail);
     for problem in first {
         write_problem(status, f, problem, detail)?;
+        writeln!(f, "    Manual: {}", problem.manual)?;
     }
     for line in rest {
         writeln!(f, "  {line}")?;
@@ -53,10 +54,11 @@ pub(super) fn write_end(
 ) -> fmt::Result {
     writeln!(f)?;
     let (first, rest) = shorten(shown(status, detail, true), detail);
-    let lines = first
-        .iter()
-        .map(|warning| with_time(&warning.message, warning));
-    for line in lines.chain(rest) {
+    for warning in first {
+        writeln!(f, "warning: {}", with_time(&warning.message, warning))?;
+        writeln!(f, "  Manual: {}", warning.manual)?;
+    }
+    for line in rest {
         writeln!(f, "warning: {line}")?;
     }
     f.write_str(&verdict(status))?;
