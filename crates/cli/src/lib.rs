@@ -8,7 +8,7 @@
 //! - `arguments` defines all commands and flags. Their doc comments are the help texts. Its child
 //!   `released` has the spellings of earlier releases.
 //! - `help` adds examples, groups of commands and tips to the help.
-//! - `manual` generates manual pages, shell completions, and the reference of commands and findings.
+//! - `manual` generates manual pages, shell completions, and parts of the manual's reference.
 //! - `configure` builds the configuration of a single server from its flags and all other sources.
 //! - `operator` runs `cairn healthcheck` and the commands of `cairn admin`, and prints their
 //!   results. The server's side is `cairn_admin::commands`.

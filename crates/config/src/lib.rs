@@ -137,6 +137,7 @@ pub use remote_bucket::RemoteBucket;
 use replication::RemoteSection;
 use request_logs::{AccessLogSection, AuditSection};
 use serve::ServeSection;
+pub use settings::documented_defaults;
 pub use start_files::StartFiles;
 use store::{EngineSection, MetaSection, StorageSection, WorkersSection};
 pub use tls::TlsSection;
@@ -290,48 +291,31 @@ mod tests {
         assert_eq!(config, Config::default());
     }
 
-    /// Returns the name and the documented default of each setting in the manual's tables.
-    fn manual() -> Vec<(String, String)> {
+    /// Returns the name, the default and the meaning of each setting in the manual's tables.
+    fn manual() -> Vec<(&'static str, &'static str, &'static str)> {
         let page = include_str!("../../../docs/reference/settings.md");
         let rows = page.lines().filter_map(|line| line.strip_prefix("| `"));
         let rows = rows.filter_map(|row| {
             let (setting, rest) = row.split_once("` | ")?;
-            let (default, _) = rest.split_once('|')?;
-            Some((setting.to_owned(), default.trim().to_owned()))
+            let (default, meaning) = rest.split_once('|')?;
+            Some((setting, default.trim(), meaning.trim_matches([' ', '|'])))
         });
-        rows.filter(|(setting, _)| setting.contains('.')).collect()
+        rows.filter(|(setting, ..)| setting.contains('.')).collect()
     }
 
     #[test]
     fn manual_lists_every_setting_with_its_default() {
-        let toml::Value::Table(sections) = toml::Value::try_from(Config::default()).unwrap() else {
-            panic!("the configuration must be a table");
-        };
-        let mut settings = Vec::new();
-        for (section, values) in &sections {
-            for (key, value) in values.as_table().unwrap() {
-                settings.push((format!("{section}.{key}"), value.clone()));
-            }
-        }
+        let settings = documented_defaults();
         let manual = manual();
-        for (setting, value) in &settings {
-            let rows: Vec<_> = manual.iter().filter(|(name, _)| name == setting).collect();
-            let [(_, default)] = rows.as_slice() else {
-                panic!("{setting} must have one row, not {}", rows.len());
+        for (setting, expected) in &settings {
+            let rows: Vec<_> = manual.iter().filter(|(name, ..)| name == setting).collect();
+            let [(_, default, meaning)] = rows.as_slice() else {
+                panic!("{setting} has {} rows: run `make docs`", rows.len());
             };
-            let values = match value {
-                toml::Value::Array(items) => items.clone(),
-                value => vec![value.clone()],
-            };
-            let texts = values.iter().map(|value| match value {
-                toml::Value::String(text) => text.clone(),
-                value => value.to_string(),
-            });
-            let texts: Vec<String> = texts.filter(|text| !text.is_empty()).collect();
-            // Empty defaults are not compared: they mean that the setting is unset, or is determined at
-            // startup.
-            if !texts.is_empty() {
-                assert_eq!(*default, format!("`{}`", texts.join("`, `")), "{setting}");
+            assert!(!meaning.is_empty(), "{setting} needs a meaning");
+            // In place of an empty default, the page may have a word such as "required".
+            if !expected.is_empty() {
+                assert_eq!(*default, expected.as_str(), "{setting}: run `make docs`");
             }
         }
         assert_eq!(manual.len(), settings.len());

@@ -1,8 +1,8 @@
 //! Looks up settings by name, and converts the user's input to the type of each setting.
 //!
 //! The list of settings is derived from `Config::default()`. A new setting needs only a field, a default and
-//! a row in `docs/reference/settings.md`. Its environment variable and its syntax are derived from its name and
-//! type (see `Kind::of`).
+//! a meaning in the row that `make docs` adds to `docs/reference/settings.md`. Its environment variable and its syntax
+//! are derived from its name and type (see `Kind::of`).
 
 use std::net::SocketAddr;
 use std::sync::LazyLock;
@@ -32,12 +32,30 @@ pub(super) static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
                 section: section.clone(),
                 key: key.clone(),
                 kind: Kind::of(key, default),
+                default: default.clone(),
                 may_be_empty: default.is_array() || default.as_str() == Some(""),
             });
         }
     }
     settings
 });
+
+/// Returns the name of each setting, with its default in Markdown. The default is empty if the setting is unset, or is
+/// determined at the start.
+pub fn documented_defaults() -> Vec<(&'static str, String)> {
+    let rows = SETTINGS.iter();
+    rows.map(|setting| (setting.name.as_str(), markdown(&setting.default)))
+        .collect()
+}
+
+fn markdown(value: &Value) -> String {
+    match value {
+        Value::Array(items) => items.iter().map(markdown).collect::<Vec<_>>().join(", "),
+        Value::String(text) if text.is_empty() => String::new(),
+        Value::String(text) => format!("`{text}`"),
+        other => format!("`{other}`"),
+    }
+}
 
 /// Name and type of a field in a section of `Config`.
 #[derive(Debug)]
@@ -47,6 +65,7 @@ pub(super) struct Setting {
     pub(super) section: String,
     pub(super) key: String,
     kind: Kind,
+    default: Value,
     /// Whether the empty string is a valid value. If not, an empty string leaves the setting unchanged.
     may_be_empty: bool,
 }

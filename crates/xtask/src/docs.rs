@@ -3,8 +3,10 @@
 use cairn_runtime::metrics::{MetricKind, MetricRow, TABLE};
 
 mod s3_operations;
+mod settings;
 
 pub use s3_operations::operations;
+pub use settings::{SETTINGS_PAGE, with_settings};
 
 /// Width at which the manual's prose is wrapped.
 const COLUMNS: usize = 100;

@@ -25,7 +25,7 @@ usage: xtask <command>
 
   tidy           check the architecture and house rules that no other tool checks
   docs [SERVER]  update the generated tables in docs/: S3 operations, test suite results, metrics;
-                 with the path of the program cairn, also commands and findings";
+                 with the path of the program cairn, also commands, findings and settings";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
@@ -79,6 +79,9 @@ fn run_docs(root: &Path, server: Option<&Path>) -> Result<ExitCode, Box<dyn Erro
         for (part, place) in docs::PRINTED_BY_SERVER {
             tables.push((place, docs::wrap_prose(&reference(server, part)?)));
         }
+        let defaults = reference(server, "settings")?;
+        let page = docs::with_settings(&read(docs::SETTINGS_PAGE)?, &defaults);
+        write_if_changed(&root.join(docs::SETTINGS_PAGE), &page)?;
     }
     for (place, table) in tables {
         let current = place.fill(&read(place.page)?, &table).ok_or_else(|| {

@@ -16,6 +16,8 @@ pub enum ReferencePart {
     Commands,
     /// Every kind of problem and warning with its cure.
     Findings,
+    /// Every setting with its default.
+    Settings,
 }
 
 impl ReferencePart {
@@ -24,8 +26,18 @@ impl ReferencePart {
         match self {
             Self::Commands => commands(),
             Self::Findings => findings_markdown(),
+            Self::Settings => settings(),
         }
     }
+}
+
+fn settings() -> String {
+    let mut text = String::new();
+    for (name, default) in cairn_config::documented_defaults() {
+        // Writing to a string cannot fail.
+        let _ = writeln!(text, "{name}: {default}");
+    }
+    text
 }
 
 /// Formats a table for each group of commands, and one for the released spellings.
