@@ -26,8 +26,8 @@ pub struct Alert {
     pub cure: String,
     /// Complete command for the cure.
     pub command: Option<String>,
-    /// Section of the manual about the kind; empty in an alert that an earlier release has stored.
-    #[serde(default)]
+    /// Section of the manual about the kind; empty in a stored alert that is shortened or from an earlier release.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub manual: String,
     /// Time at which the finding was first noticed.
     #[serde(rename = "since_ms", with = "millis")]

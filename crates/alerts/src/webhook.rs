@@ -180,6 +180,7 @@ mod tests {
         let change = &document["changes"][0];
         assert_eq!(change["change"], "ended");
         assert_eq!(change["severity"], "problem");
+        assert_eq!(change["manual"], "reference/findings.md#disk-missing");
         assert_eq!(change["since_ms"], 1_800_000_000_000_u64);
         assert_eq!(document["active"], json!([]));
     }

@@ -269,7 +269,7 @@ kinds! {
     BackupLock = "backup-lock", Warning, "The backup's lock needs attention" {
         meaning: "The backup cannot use the Object Lock of its bucket fully, or somebody has tried to destroy it.",
         consequence: "Whoever has the backup's key may be able to delete it, or old backups may keep their space.",
-        cure: "Do what the message says, and run `cairn admin backup now --wait`.",
+        cure: "Follow the message, and run `cairn admin backup now --wait`.",
         page: LOCKED_BACKUP,
     }
     BackupRetention = "backup-retention", Warning, "Backups are kept only briefly" {

@@ -440,6 +440,8 @@ mod tests {
         ] {
             status.findings = vec![kind.about_store("")];
             assert_eq!(status.text().contains("healthy"), is_healthy, "{kind:?}");
+            let manual = format!("\n  Manual: reference/findings.md#{kind}\n");
+            assert!(status.text().contains(&manual), "{kind:?}");
             let (_, verdict) = headlines(&status).pop().unwrap();
             assert_eq!(verdict == "healthy", is_healthy, "{kind:?}");
         }
@@ -451,7 +453,9 @@ mod tests {
         status.disks = vec![status.disks[0].clone(); 500];
         status.findings = vec![FindingKind::DiskOutOfService.about_store("broken"); 500];
         let text = status.text();
-        assert!(text.lines().count() < 30, "{text}");
+        assert!(text.lines().count() <= 30, "{text}");
+        let manual = "\n    Manual: reference/findings.md#disk-out-of-service\n";
+        assert_eq!(text.matches(manual).count(), 1, "{text}");
         assert!(text.contains("\n  496 more of the kind disk-out-of-service (see --all)\n"));
         let full = FullStatus(&status).to_string();
         assert_eq!(full.matches("\n  broken").count(), 500);

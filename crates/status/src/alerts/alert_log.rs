@@ -150,6 +150,7 @@ impl AlertLog {
             cut(&mut alert.message);
             cut(&mut alert.consequence);
             cut(&mut alert.cure);
+            alert.manual.clear();
             alert
                 .command
                 .take_if(|line| line.len() > SHORT_TEXT_LEN_MAX);

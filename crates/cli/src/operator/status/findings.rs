@@ -36,9 +36,11 @@ pub(super) fn write_problems(
     }
     problems.sort_by_cached_key(|problem| status.advice(problem).known_rank());
     let (first, rest) = shorten(problems, detail);
-    for problem in first {
-        write_problem(status, f, problem, detail)?;
-        writeln!(f, "    Manual: {}", problem.manual)?;
+    for same_kind in first.chunk_by(|problem, next| problem.kind == next.kind) {
+        for problem in same_kind {
+            write_problem(status, f, problem, detail)?;
+        }
+        write_manual(f, "    ", same_kind)?;
     }
     for line in rest {
         writeln!(f, "  {line}")?;
@@ -54,9 +56,11 @@ pub(super) fn write_end(
 ) -> fmt::Result {
     writeln!(f)?;
     let (first, rest) = shorten(shown(status, detail, true), detail);
-    for warning in first {
-        writeln!(f, "warning: {}", with_time(&warning.message, warning))?;
-        writeln!(f, "  Manual: {}", warning.manual)?;
+    for same_kind in first.chunk_by(|warning, next| warning.kind == next.kind) {
+        for warning in same_kind {
+            writeln!(f, "warning: {}", with_time(&warning.message, warning))?;
+        }
+        write_manual(f, "  ", same_kind)?;
     }
     for line in rest {
         writeln!(f, "warning: {line}")?;
@@ -119,6 +123,14 @@ fn write_problem(
         writeln!(f, "    Effects (see --all): {}.", titles.join("; "))?;
     }
     Ok(())
+}
+
+/// Writes one line with the manual's section about some findings of one kind.
+fn write_manual(f: &mut fmt::Formatter<'_>, indent: &str, same_kind: &[&Finding]) -> fmt::Result {
+    match same_kind.first() {
+        Some(finding) => writeln!(f, "{indent}Manual: {}", finding.manual),
+        None => Ok(()),
+    }
 }
 
 /// Returns the warnings or the problems that get lines of their own.
