@@ -44,7 +44,7 @@ impl ClusterStatus {
             row.map_or("", |row| row.consequence)
         };
         let cure = finding.cure.as_ref();
-        let cause = finding.cause().to_owned();
+        let cause = crate::printable::in_words(finding.cause());
         Advice {
             title: title.map_or_else(|| finding.kind.to_string(), str::to_owned),
             about: self.name_of(finding),

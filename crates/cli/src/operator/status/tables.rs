@@ -54,7 +54,10 @@ pub(crate) fn disks_table(status: &ClusterStatus, disks: &[DiskStatus]) -> Strin
 /// Describes the state of a disk with its reason, its damage, its weight and its class.
 pub(super) fn disk_state(status: &ClusterStatus, disk: &DiskStatus) -> String {
     let mut words = vec![status.state_of(disk).to_string()];
-    words.extend(status.reason_of(disk).map(|reason| format!("({reason})")));
+    let reason = status
+        .reason_of(disk)
+        .map(cairn_admin_api::printable::in_words);
+    words.extend(reason.map(|reason| format!("({reason})")));
     let since = disk.unusual_condition().and(disk.condition_since_ms);
     words.extend(since.map(|since| format!("since {}", Time(since))));
     let mut parts = vec![words.join(" ")];
