@@ -9,7 +9,20 @@ from pathlib import Path
 
 import pytest
 from botocore.exceptions import ClientError
-from browsing import Browsers, check_page, confirm, fact, follow, notice, press, refusal, rows, shown_command
+from browsing import (
+    NARROW,
+    WIDE,
+    Browsers,
+    check_page,
+    confirm,
+    fact,
+    follow,
+    notice,
+    press,
+    refusal,
+    rows,
+    shown_command,
+)
 from paths import REPOSITORY
 from playwright.sync_api import Locator, Page, expect
 from servers import TIMEOUT_SECONDS, Cluster, DevServer, Server
@@ -60,6 +73,7 @@ def test_pulled_disk_of_one_server_is_explained_and_replaced(
     command = problem_command(problem)
     expect(fact(page, "Backup")).to_have_text("None")
     expect(fact(page, "Waiting until")).to_have_count(0)
+    expect(page.get_by_role("region", name="Repair", exact=True)).to_contain_text(re.compile("Repair (waits|needs)"))
 
     for path in ("cluster", "nodes", f"disk?id={disk['disk']}", "activity", "change-cluster?action=add_disk"):
         page.goto(path)
@@ -92,6 +106,9 @@ def test_operator_finds_cause_in_one_click_and_disk_in_two(start_cluster: Callab
     sentence.click()
     problem = page.get_by_role("region", name="Storage node unreachable")
     expect(problem).to_contain_text(f"{disk['node']} is unreachable")
+    expect(problem).to_contain_text("nothing listens at that address")
+    expect(problem).not_to_contain_text(re.compile("os error|currently unavailable"))
+    expect(problem).to_have_class("card bad")
     expect(problem).to_contain_text(f"cairn admin node remove {disk['node']} --wait")
     expect(problem.get_by_role("group", name="Command line")).to_have_count(0)
     expect(fact(problem, "Consequence")).to_contain_text("parity")
@@ -101,6 +118,12 @@ def test_operator_finds_cause_in_one_click_and_disk_in_two(start_cluster: Callab
     expect(fact(page, "Reads")).to_have_text("Working")
     expect(fact(page, "Writes")).to_have_text("Working")
     expect(fact(page, "Disks in service")).to_have_text("3 of 4")
+    expect(page.get_by_role("region", name="Repair", exact=True)).to_contain_text("waits for a missing disk")
+    page.set_viewport_size(NARROW)
+    field = page.get_by_label("Go to path").bounding_box()
+    assert field is not None
+    assert field["width"] >= 160
+    page.set_viewport_size(WIDE)
 
     problem.get_by_role("link", name=f"Disk {disk['disk'][:8]}").click()
     expect(fact(page, "State")).to_have_text("Missing")
@@ -120,7 +143,7 @@ def test_effects_are_folded_away_and_a_drain_ends_the_wait(start_cluster: Callab
     expect(effects).to_be_visible()
     card = page.get_by_role("region", name="Objects with less redundancy")
     expect(card).to_be_hidden()
-    expect(page.get_by_text("Survives the loss of 0 disks")).to_be_visible()
+    expect(page.get_by_text("Survives the loss of 0 disks")).to_have_class("callout bad")
     effects.click()
     expect(card).to_be_visible()
     expect(fact(page, "Waiting until")).to_be_visible()
@@ -303,6 +326,8 @@ def test_leader_moves_and_pages_outlast_the_quorum(start_cluster: Callable[..., 
     check_page(page)
     group = gateway.admin("metadata-group", "list")[0]
     leader = next(voter for voter in group["voters"] if voter != group["leader"])
+    expect(rows(page, "Metadata groups")).to_have_count(0)
+    page.get_by_text("groups and their leaders").click()
     follow(page, "Move leader")
     page.get_by_label("Name of the new leader").fill(leader)
     press(page, "Move leader")
@@ -312,6 +337,7 @@ def test_leader_moves_and_pages_outlast_the_quorum(start_cluster: Callable[..., 
     cluster.script("kill", "meta-1", "meta-2")
     page.goto("nodes")
     expect(rows(page, "Nodes").filter(has_text="Down")).to_have_count(2)
+    reload_until(page, rows(page, "Metadata groups").filter(has_text="No leader"))
     expect(page.get_by_role("region", name="Capacity")).to_contain_text("cannot be read")
     page.goto("activity")
     expect(page.get_by_role("note")).to_contain_text("meta-1")

@@ -37,7 +37,9 @@ def test_backup_is_tested_and_saved_beside_a_pinned_setting(
 def test_alerts_keep_only_valid_settings(start_server: Callable[..., DevServer], browsers: Browsers) -> None:
     server = start_server()
     page = browsers.open(server, server.root)
-    page.goto("alert-settings")
+    page.goto("cluster")
+    expect(page.get_by_role("region", name="Alerts", exact=True)).to_contain_text("nobody is notified")
+    follow(page, "Set up or test")
     page.get_by_label("Name of the store").fill("office")
     page.get_by_label("Recipients").fill("ops@mail.invalid")
     press(page, "Save")

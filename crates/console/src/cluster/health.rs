@@ -1,9 +1,9 @@
-//! Health page: each problem with its cure, then the state of reads and writes, redundancy, repair and backup.
+//! Health page: each problem with its cure, then the state of reads and writes, redundancy, repair, backup and alerts.
 
 use std::collections::BTreeSet;
 
 use askama::Template;
-use cairn_admin_api::status::{ClusterStatus, Finding, FindingKind, NodeState};
+use cairn_admin_api::status::{ChannelStatus, ClusterStatus, Finding, FindingKind, NodeState};
 use cairn_admin_api::units::Roughly;
 
 use super::action::Action;
@@ -97,7 +97,10 @@ impl HealthPage<'_> {
     fn survival(&self) -> Option<(String, &'static str)> {
         let survives = self.status.survives?;
         let mut sentences = vec![text::health::survives_disks(survives.disks)];
-        sentences.extend(survives.physical_disks.map(text::health::physical_disks));
+        sentences.extend(survives.physical_disks.map(|count| match count {
+            0 => text::health::no_physical_disk().to_owned(),
+            _ => text::health::physical_disks(count),
+        }));
         sentences.extend(survives.nodes.map(text::health::survives_nodes));
         sentences.extend(survives.storage_disks.map(text::health::storage_disks));
         sentences.extend(survives.zones.map(text::health::survives_zones));
@@ -113,14 +116,13 @@ impl HealthPage<'_> {
         )));
         let small = survives.storable_objects.map(Roughly);
         sentences.extend(small.map(text::health::storable_small));
-        Some((
-            sentences.join(" "),
-            if survives.disks == 0 || survives.physical_disks.is_some() {
-                "warn"
-            } else {
-                "info"
-            },
-        ))
+        let tone = match survives.disks {
+            0 if !self.status.problems.is_empty() => "bad",
+            0 => "warn",
+            _ if survives.physical_disks.is_some() => "warn",
+            _ => "info",
+        };
+        Some((sentences.join(" "), tone))
     }
 
     /// Returns the sentences on the age of the last check, while the disks sleep.
@@ -162,6 +164,14 @@ impl HealthPage<'_> {
             }
             None => text::backup::metadata_missing().to_owned(),
         }
+    }
+
+    /// Returns the channels of the alerts, and then the heartbeat.
+    fn channels(&self) -> Vec<&ChannelStatus> {
+        let alerts = self.status.alerts.iter();
+        alerts
+            .flat_map(|alerts| alerts.channels.iter().chain(&alerts.heartbeat))
+            .collect()
     }
 
     /// Returns the actions that take effect with one click.

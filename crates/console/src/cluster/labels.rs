@@ -3,8 +3,9 @@
 use std::borrow::Borrow;
 use std::fmt::Display;
 
+use cairn_admin_api::printable::in_words;
 use cairn_admin_api::status::{
-    ClusterStatus, DiskStateName, DiskStatus, NodeRole, NodeState, NodeStatus,
+    ClusterStatus, DiskStateName, DiskStatus, NodeRole, NodeState, NodeStatus, PoolStatus,
 };
 use cairn_types::id::DiskId;
 use cairn_types::time::Timestamp;
@@ -61,6 +62,21 @@ pub(super) fn disk_state(status: &ClusterStatus, disk: &DiskStatus) -> (String, 
     (name, tone)
 }
 
+/// Returns the reason for a disk's state; empty if there is none.
+pub(super) fn disk_reason(status: &ClusterStatus, disk: &DiskStatus) -> String {
+    in_words(status.reason_of(disk).unwrap_or_default())
+}
+
+/// Returns what the name of a pool leaves out: its erasure profile, or the purpose of a fallback.
+pub(super) fn pool_remark(pool: &PoolStatus) -> String {
+    let profile = pool.profile.to_string();
+    match pool.name.strip_suffix(profile.as_str()) {
+        Some("") => String::new(),
+        Some("fallback ") => text::nodes::fallback().to_owned(),
+        _ => profile,
+    }
+}
+
 pub(super) fn disks_of<'a>(status: &'a ClusterStatus, node: &NodeStatus) -> Vec<&'a DiskStatus> {
     let is_own = |disk: &&DiskStatus| node.role == NodeRole::Storage && disk.node == node.name;
     status.disks.iter().filter(is_own).collect()
@@ -99,5 +115,5 @@ pub(super) fn node_target(status: &ClusterStatus, node: &NodeStatus) -> String {
 
 /// Turns a line of the admin API into a sentence that is safe to show.
 pub(crate) fn sentence(line: &str) -> String {
-    cairn_admin_api::status::sentence(&crate::format::name(line))
+    cairn_admin_api::status::sentence(&crate::format::name(in_words(line)))
 }

@@ -71,6 +71,14 @@ struct DiskPage<'a> {
     actions: Vec<Action>,
 }
 
+impl OverviewPage<'_> {
+    /// Returns whether a metadata group has no leader. Otherwise the groups need no attention, and are folded away.
+    fn lacks_leader(&self) -> bool {
+        let mut groups = self.status.groups.iter();
+        groups.any(|group| group.leader.is_none())
+    }
+}
+
 impl DiskClass {
     fn new(capacity: Capacity) -> Self {
         let total_bytes = capacity.used_bytes.saturating_add(capacity.available_bytes);

@@ -42,8 +42,8 @@ impl<'a> Problem<'a> {
     pub(super) fn level(&self) -> (&'static str, &'static str) {
         match self.advice.known_rank() {
             Rank::Outage => (text::health::outage(), "bad"),
-            Rank::Cause | Rank::Effect => (text::health::problem(), "warn"),
-            Rank::Warning => (text::health::warning(), "info"),
+            Rank::Cause | Rank::Effect => (text::health::problem(), "bad"),
+            Rank::Warning => (text::health::warning(), "warn"),
         }
     }
 
@@ -204,6 +204,13 @@ pub(super) fn repair_work(status: &ClusterStatus) -> Option<String> {
     let report = &repair.report;
     let size = format::size(report.pending_bytes);
     let rate = format::size(report.bytes_per_second);
+    let waiting = if repair.first_grace_end_ms().is_some() {
+        Some(text::repair::waiting_for_return())
+    } else if !repair.disks_without_spare.is_empty() && report.stuck.is_empty() {
+        Some(text::repair::waiting_for_replacement())
+    } else {
+        None
+    };
     let sentences = [
         repair.is_paused.then(|| text::repair::paused().to_owned()),
         (report.pending_shards > 0).then(|| text::repair::pending(size)),
@@ -211,6 +218,7 @@ pub(super) fn repair_work(status: &ClusterStatus) -> Option<String> {
         repair
             .seconds_left
             .map(|left| text::repair::until(format::duration(left), rate)),
+        waiting.map(str::to_owned),
         report
             .stuck
             .first()
