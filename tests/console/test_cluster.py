@@ -111,6 +111,7 @@ def test_operator_finds_cause_in_one_click_and_disk_in_two(start_cluster: Callab
     expect(problem).to_have_class("card bad")
     expect(problem).to_contain_text(f"cairn admin node remove {disk['node']} --wait")
     expect(problem.get_by_role("group", name="Command line")).to_have_count(0)
+    expect(fact(problem, "Manual")).to_have_text("reference/findings.md#storage-node-unreachable")
     expect(fact(problem, "Consequence")).to_contain_text("parity")
     expect(fact(problem, "Waiting until")).to_contain_text("waits for the disk to return")
     end = datetime.fromisoformat(fact(problem, "Waiting until").locator("time").get_attribute("datetime") or "")

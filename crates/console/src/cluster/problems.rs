@@ -1,5 +1,7 @@
 //! Findings of a status, grouped by their titles, with the effects under their causes. Does no I/O.
 
+use std::collections::BTreeSet;
+
 use cairn_admin_api::status::{
     Advice, ClusterStatus, DiskStateName, DiskStatus, Finding, FindingKind, NodeRole, NodeStatus,
     Rank, Subject,
@@ -94,6 +96,13 @@ impl<'a> Problem<'a> {
         let effects = self.effects().into_iter();
         let titles: Vec<String> = effects.map(|effect| effect.advice.title).collect();
         titles.join(" · ")
+    }
+
+    /// Returns the sections of the manual about the findings. Findings of several kinds can share a title.
+    pub(super) fn manual(&self) -> String {
+        let findings = self.findings.iter();
+        let sections: BTreeSet<&str> = findings.map(|finding| finding.manual.as_str()).collect();
+        Vec::from_iter(sections).join(", ")
     }
 
     pub(super) fn since(&self) -> Option<Timestamp> {
