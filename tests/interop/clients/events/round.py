@@ -96,7 +96,7 @@ def boto3_round() -> None:
     assert list(expect("ObjectCreated:Put")) == ["Records"]
 
     replicate_as_documented()
-    shell(ADMIN + example("replication.md", "replication compare"))
+    shell(ADMIN + example("replication.md", "compare demo --content"))
 
 
 def mc_round(installation: Path) -> None:
