@@ -84,7 +84,7 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
         Some(BackupCommand::Prune(arguments)) => return pruning::prune(cli, arguments),
         Some(BackupCommand::List) => return points::run(cli),
         Some(BackupCommand::Status) | None => {
-            let backup = request(async || cli.api.get::<Backup>(STATUS_PATH).await)?;
+            let backup = request(cli.api.get::<Backup>(STATUS_PATH))?;
             cli.print(&backup, || backup.text())?;
             return Ok(exit_code(backup.is_sound()));
         }
