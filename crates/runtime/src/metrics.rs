@@ -139,11 +139,10 @@ impl Metrics {
 
     /// Returns all metrics in Prometheus' text format, including CPU, memory and open files of the process.
     pub fn render(&self) -> String {
-        let mut text = String::new();
+        let mut encoded = String::new();
         let registry = self.registry.lock();
-        encode(&mut text, &registry).expect("writing to a string does not fail");
-        let end = text.len() - "# EOF\n".len();
-        text.truncate(end);
+        encode(&mut encoded, &registry).expect("writing to a string does not fail");
+        let mut text = with_empty_label_sets(encoded.trim_end_matches("# EOF\n"));
         self.render_process(&mut text);
         text.push_str("# EOF\n");
         text
@@ -198,6 +197,21 @@ pub fn gauge_value(number: impl TryInto<i64>) -> i64 {
     number.try_into().unwrap_or(i64::MAX)
 }
 
+/// Adds `{}` to each series without labels. The library omits the braces, but programs that parse the text
+/// rely on them.
+fn with_empty_label_sets(encoded: &str) -> String {
+    let mut text = String::with_capacity(encoded.len());
+    for line in encoded.split_inclusive('\n') {
+        match line.split_once(' ') {
+            Some((name, value)) if name != "#" && !name.contains('{') => {
+                text.extend([name, "{} ", value]);
+            }
+            _ => text.push_str(line),
+        }
+    }
+    text
+}
+
 fn new_histogram() -> Histogram {
     Histogram::new(exponential_buckets(0.000_5, 2.0, 17))
 }
@@ -230,6 +244,31 @@ mod tests {
         );
         assert!(text.contains("process_resident_memory_bytes "), "{text}");
         assert!(text.ends_with("# EOF\n"));
+    }
+
+    #[test]
+    fn series_without_labels_have_empty_braces() {
+        let metrics = Metrics::new();
+        metrics
+            .counter("cairn_http_sent_bytes_total", &[])
+            .inc_by(3);
+        let histogram = TABLE
+            .iter()
+            .find(|row| matches!(row.kind, MetricKind::Seconds));
+        let name = histogram.unwrap().name;
+        metrics.seconds(name, &[]).observe(0.5);
+        let text = metrics.render();
+        for expected in [
+            "\n# TYPE cairn_http_sent_bytes counter\n",
+            "\ncairn_http_sent_bytes_total{} 3\n",
+            &format!("\n{name}_sum{{}} 0.5\n"),
+            &format!("\n{name}_count{{}} 1\n"),
+            &format!("\n{name}_bucket{{le=\"+Inf\"}} 1\n"),
+            "\nprocess_open_fds ",
+        ] {
+            assert!(text.contains(expected), "{expected} is not in {text}");
+        }
+        assert_eq!(text.matches("# EOF").count(), 1);
     }
 
     #[test]
