@@ -10,6 +10,7 @@
 //! accepts all of them. Only the attribute `type` is kept: in ACLs it distinguishes the kinds of grantees.
 
 use quick_xml::Reader;
+use quick_xml::escape::{EscapeError, ParseCharRefError};
 use quick_xml::events::{BytesRef, BytesStart, Event};
 
 use crate::code::Code;
@@ -264,8 +265,6 @@ impl Builder {
                 Event::GeneralRef(reference) => match resolve(&reference) {
                     Ok(letter) => self.character_data(letter.encode_utf8(&mut [0; 4]))?,
                     Err(malformed) if self.is_strict => return Err(malformed),
-                    // XML has no such character, but a key in a listing may.
-                    Err(_) if &*reference == "#x0" => self.character_data("\0")?,
                     Err(_) => self.character_data(&["&", &reference, ";"].concat())?,
                 },
                 Event::Eof => return Ok(()),
@@ -344,8 +343,14 @@ fn is_noncharacter(letter: char) -> bool {
 }
 
 fn resolve(reference: &BytesRef<'_>) -> Result<char, Malformed> {
-    if let Some(letter) = reference.resolve_char_ref().map_err(|_| Malformed)? {
-        return Ok(letter);
+    match reference.resolve_char_ref() {
+        Ok(Some(letter)) => return Ok(letter),
+        Ok(None) => {}
+        // XML has no such character, but a key in a listing may. `character_data` rejects it in a request.
+        Err(quick_xml::Error::Escape(EscapeError::InvalidCharRef(
+            ParseCharRefError::IllegalCharacter(code),
+        ))) => return char::from_u32(code).ok_or(Malformed),
+        Err(_) => return Err(Malformed),
     }
     match reference.xml10_content().as_ref() {
         "lt" => Ok('<'),
@@ -436,6 +441,13 @@ mod tests {
             assert_eq!(reply.document.find("K"), Some(text));
             assert!(reply.is_complete, "{text}");
         }
+    }
+
+    #[test]
+    fn reply_resolves_references_to_characters_that_xml_forbids() {
+        let reply = Reply::parse(b"<K>&#xFFFE;&#xffff;&#65535;&#0;&#xd800;</K>");
+        let expected = "\u{fffe}\u{ffff}\u{ffff}\0&#xd800;";
+        assert_eq!(reply.document.find("K"), Some(expected));
     }
 
     #[test]
