@@ -39,7 +39,7 @@ impl Endpoint {
             .header(header::HOST, self.client.host())
             .header(header::USER_AGENT, USER_AGENT);
         if let Some(authorization) = &self.authorization {
-            request = request.header(header::AUTHORIZATION, authorization.expose().as_str());
+            request = request.header(header::AUTHORIZATION, authorization.expose().as_bytes());
         }
         let request = request.body(body).map_err(|error| {
             SendError::new(

@@ -87,7 +87,8 @@ impl Context {
         if self.console_url.is_secure() {
             cookie.push_str("; Secure");
         }
-        let cookie = HeaderValue::try_from(cookie).expect("values have no control characters");
+        let cookie =
+            HeaderValue::from_bytes(cookie.as_bytes()).expect("values have no control characters");
         response.headers_mut().append(header::SET_COOKIE, cookie);
     }
 }

@@ -40,7 +40,8 @@ pub(crate) fn plain(status: StatusCode, text: impl Display) -> Response {
 /// Sends the browser to a `Link`, or to a URL that is percent-encoded.
 pub(crate) fn redirect(to: impl Display) -> Response {
     let mut response = plain(StatusCode::SEE_OTHER, "");
-    let location = HeaderValue::try_from(to.to_string()).expect("a URL has no control characters");
+    let location = HeaderValue::from_bytes(to.to_string().as_bytes())
+        .expect("a URL has no control characters");
     response.headers_mut().insert(header::LOCATION, location);
     response
 }
@@ -59,7 +60,8 @@ pub(crate) fn protect(response: &mut Response, s3: &str) {
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' {s3}; media-src 'self' {s3}; \
          connect-src 'self' {s3}; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
     );
-    let policy = HeaderValue::try_from(policy).expect("the source is from a checked URL");
+    let policy =
+        HeaderValue::from_bytes(policy.as_bytes()).expect("the source is from a checked URL");
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_SECURITY_POLICY, policy);
     headers

@@ -224,7 +224,8 @@ impl ApiServer {
             let token = token.map_err(|error| {
                 ApiError::NoResponse(format!("cannot read {}: {error}", file.display()))
             })?;
-            request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.trim()));
+            let authorization = format!("Bearer {}", token.trim());
+            request = request.header(header::AUTHORIZATION, authorization.as_bytes());
         }
         let body = body
             .map(|body| Bytes::from(body.to_string()))

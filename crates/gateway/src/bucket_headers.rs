@@ -17,7 +17,7 @@ const REGION_PROBES: [Operation; 3] = [
 pub(crate) fn add_region<B>(response: &mut Response<B>, operation: &str, region: &str) {
     if matches!(response.status(), StatusCode::OK | StatusCode::FORBIDDEN)
         && REGION_PROBES.iter().any(|probe| probe.name() == operation)
-        && let Ok(region) = HeaderValue::from_str(region)
+        && let Ok(region) = HeaderValue::from_bytes(region.as_bytes())
     {
         response.headers_mut().insert("x-amz-bucket-region", region);
     }

@@ -138,7 +138,7 @@ impl Vault {
             .header("x-vault-request", "true")
             .header("x-vault-token", token);
         if !self.config.namespace.is_empty() {
-            request = request.header("x-vault-namespace", &self.config.namespace);
+            request = request.header("x-vault-namespace", self.config.namespace.as_bytes());
         }
         let request = request
             .body(Bytes::from(body.map(Value::to_string).unwrap_or_default()))
@@ -153,7 +153,7 @@ impl Vault {
         let token = read.await.map_err(unavailable)?;
         let token =
             token.map_err(|error| unavailable(format_args!("read vault.token_file: {error}")))?;
-        let mut token = HeaderValue::from_str(text::unquote(&token))
+        let mut token = HeaderValue::from_bytes(text::unquote(&token).as_bytes())
             .map_err(|_| unavailable("vault.token_file must contain one line"))?;
         token.set_sensitive(true);
         Ok(token)

@@ -25,7 +25,8 @@ impl Keys {
     /// Returns `None` if the id or the token does not fit into a header. An empty token counts as none.
     pub fn new(access_key: &str, secret_key: SecretKey, token: Option<&str>) -> Option<Self> {
         let token = token.filter(|token| !token.is_empty());
-        let mut session_token = token.map(HeaderValue::from_str).transpose().ok()?;
+        let token = token.map(|token| HeaderValue::from_bytes(token.as_bytes()));
+        let mut session_token = token.transpose().ok()?;
         if let Some(token) = &mut session_token {
             token.set_sensitive(true);
         }

@@ -197,7 +197,9 @@ impl Request {
 
     fn insert_header(&mut self, name: &str, value: &str) -> Result<(), http::Error> {
         let name = HeaderName::try_from(name)?;
-        self.headers.try_insert(name, value.try_into()?)?;
+        // The conversions from a string accept only ASCII.
+        let value = HeaderValue::from_bytes(value.as_bytes())?;
+        self.headers.try_insert(name, value)?;
         Ok(())
     }
 }
@@ -219,6 +221,16 @@ mod tests {
         let expected = "/b/a%20b/%3F?tagging&versionId=1%262&prefix=";
         assert_eq!(http(request).unwrap().uri(), expected);
         assert_eq!(http(Request::service()).unwrap().uri(), "/");
+    }
+
+    #[test]
+    fn header_value_is_sent_as_utf_8() {
+        let request = Request::service().header("x-amz-meta-city", "Zürich");
+        let sent = http(request).unwrap();
+        assert_eq!(
+            sent.headers()["x-amz-meta-city"].as_bytes(),
+            "Zürich".as_bytes()
+        );
     }
 
     #[test]

@@ -140,7 +140,7 @@ mod tests {
     fn parts(headers: &[(&str, &str)], target: &str) -> (Parts, Query) {
         let mut request = http::Request::put(target);
         for (name, value) in headers {
-            request = request.header(*name, *value);
+            request = request.header(*name, value.as_bytes());
         }
         let parts = request.body(()).unwrap().into_parts().0;
         let query = Query::parse(parts.uri.query()).unwrap();

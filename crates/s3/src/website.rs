@@ -210,7 +210,7 @@ pub fn set_error<B>(response: &mut Response<B>, error: &S3Error) {
         "x-amz-error-code",
         HeaderValue::from_static(error.code().name()),
     );
-    if let Ok(message) = HeaderValue::from_str(error.message()) {
+    if let Ok(message) = HeaderValue::from_bytes(error.message().as_bytes()) {
         headers.insert("x-amz-error-message", message);
     }
     if status == StatusCode::METHOD_NOT_ALLOWED {

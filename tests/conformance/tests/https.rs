@@ -128,7 +128,7 @@ impl HttpsServer {
         let uri = format!("https://{host}{}", signed.target());
         let mut made = http::Request::builder().method(signed.method).uri(uri);
         for (name, value) in &signed.headers {
-            made = made.header(name, value);
+            made = made.header(name, value.as_bytes());
         }
         made.body(Full::new(signed.body)).unwrap()
     }

@@ -356,7 +356,7 @@ fn outgoing(host: &str, request: &Request, body: OutgoingBody) -> http::Request<
         .method(request.method)
         .uri(format!("http://{host}{}", request.target()));
     for (name, value) in &request.headers {
-        builder = builder.header(name, value);
+        builder = builder.header(name, value.as_bytes());
     }
     builder
         .body(body)

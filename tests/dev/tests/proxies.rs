@@ -195,7 +195,7 @@ async fn send_http_2(sender: &mut SendRequest<Full<Bytes>>, request: Request) ->
     let uri = format!("http://s3.example{}", request.target());
     let mut builder = http::Request::builder().method(request.method).uri(uri);
     for (name, value) in request.headers.iter().filter(|(name, _)| name != "host") {
-        builder = builder.header(name, value);
+        builder = builder.header(name, value.as_bytes());
     }
     let request = builder.body(Full::new(request.body)).unwrap();
     let (head, body) = sender.send_request(request).await.unwrap().into_parts();

@@ -190,7 +190,7 @@ impl Wire {
         let is_http_2 = self.protocol == Protocol::Http2OverTls;
         let mut builder = http::Request::builder().method(request.method);
         for (name, value) in &request.headers {
-            builder = builder.header(name, value);
+            builder = builder.header(name, value.as_bytes());
         }
         let uri = if is_http_2 {
             format!("https://{}{}", self.host(), request.target())

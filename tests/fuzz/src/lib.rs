@@ -118,7 +118,7 @@ pub fn parse_head(text: &str) -> Option<Parts> {
     let (method, target) = lines.next()?.split_once(' ')?;
     let mut request = http::Request::builder().method(method).uri(target);
     for (name, value) in lines.filter_map(|line| line.split_once(':')) {
-        request = request.header(name, value.trim());
+        request = request.header(name, value.trim().as_bytes());
     }
     Some(request.body(()).ok()?.into_parts().0)
 }

@@ -41,7 +41,7 @@ impl Call {
 
     pub(crate) fn header(self, name: &str, value: &str) -> Self {
         Self {
-            head: self.head.header(name, value),
+            head: self.head.header(name, value.as_bytes()),
             ..self
         }
     }

@@ -108,7 +108,9 @@ pub(super) async fn save_metadata(context: &Context) -> Result<Response, PageErr
     let mut user_defined = Map::new();
     for (name, value) in submitted(context, &head.decoded_metadata())? {
         let header = header_name(name);
-        if header.parse::<HeaderName>().is_err() || value.parse::<HeaderValue>().is_err() {
+        if header.parse::<HeaderName>().is_err()
+            || HeaderValue::from_bytes(value.as_bytes()).is_err()
+        {
             return Err(PageError::invalid(text::attributes::invalid_header(
                 format::name(name),
             )));

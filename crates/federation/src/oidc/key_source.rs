@@ -201,7 +201,7 @@ fn read_keys(file: &Path) -> io::Result<KeySet> {
 }
 
 fn read_bearer(file: &Path) -> io::Result<HeaderValue> {
-    let value = HeaderValue::try_from(format!("Bearer {}", read(file)?.trim()));
+    let value = HeaderValue::from_bytes(format!("Bearer {}", read(file)?.trim()).as_bytes());
     let mut value = value.map_err(|_| io::Error::other("the token is not one line of text"))?;
     value.set_sensitive(true);
     Ok(value)

@@ -373,7 +373,7 @@ mod tests {
         };
         let mut request = http::Request::builder().method(method).uri(target);
         for (name, value) in headers {
-            request = request.header(*name, *value);
+            request = request.header(*name, value.as_bytes());
         }
         let parts = request.body(()).unwrap().into_parts().0;
         let route = Addressing::default().route(&parts).unwrap();

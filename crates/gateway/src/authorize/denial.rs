@@ -65,7 +65,7 @@ pub(super) fn access_denied(
         let is_rejected = |letter: char| matches!(letter, ..' ' | '\u{fffe}' | '\u{ffff}');
         error = error.replace_message(message.replace(is_rejected, "?"));
     }
-    let denied_by = denied_by.and_then(|text| HeaderValue::try_from(text).ok());
+    let denied_by = denied_by.and_then(|text| HeaderValue::from_bytes(text.as_bytes()).ok());
     ApiError {
         denied_by: denied_by.map(Box::new),
         ..error.into()

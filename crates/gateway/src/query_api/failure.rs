@@ -42,7 +42,9 @@ impl QueryFailure {
         if let Self::Gateway(error) = self {
             add_reason(response.headers_mut(), error);
         }
-        if let Some(Ok(value)) = error.denied_by().map(HeaderValue::from_str) {
+        if let Some(text) = error.denied_by()
+            && let Ok(value) = HeaderValue::from_bytes(text.as_bytes())
+        {
             response.headers_mut().insert(DENIED_BY_HEADER, value);
         }
         response.map(ResponseBody::full)

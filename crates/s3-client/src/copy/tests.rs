@@ -124,7 +124,9 @@ fn with_headers(headers: &[(&'static str, &str)]) -> Response {
     let mut response = Response::default();
     for (name, value) in headers {
         let name = HeaderName::from_static(name);
-        response.headers.insert(name, value.parse().unwrap());
+        response
+            .headers
+            .insert(name, value.as_bytes().try_into().unwrap());
     }
     response
 }

@@ -30,7 +30,7 @@ pub struct Purpose<'a> {
 /// have a `Host` header. The signature covers a body only if `x-amz-content-sha256` already has its hash.
 ///
 /// # Panics
-/// When the path or the query is not percent-encoded UTF-8, or `access_key` is not ASCII text.
+/// When the path or the query is not percent-encoded UTF-8, or the access key or the region has a control character.
 pub fn sign_request(
     parts: &mut Parts,
     access_key: &str,
@@ -39,14 +39,15 @@ pub fn sign_request(
     now: Timestamp,
 ) {
     let (amz_date, scope) = date_and_scope(purpose, now);
-    let ascii = |text: &str| {
-        HeaderValue::from_str(text).expect("the caller's access key and all other parts are ASCII")
+    let header_value = |text: &str| {
+        HeaderValue::from_bytes(text.as_bytes())
+            .expect("the caller's access key and region have no control characters")
     };
     let date_name = HeaderName::from_static("x-amz-date");
-    parts.headers.insert(date_name, ascii(&amz_date));
+    parts.headers.insert(date_name, header_value(&amz_date));
     let payload_name = HeaderName::from_static(super::claim::PAYLOAD_HEADER);
     let payload = parts.headers.entry(payload_name);
-    let payload = payload.or_insert_with(|| ascii(EMPTY_SHA256));
+    let payload = payload.or_insert_with(|| header_value(EMPTY_SHA256));
     let payload = String::from_utf8_lossy(payload.as_bytes()).into_owned();
     let is_signed = |name: &&str| {
         matches!(*name, "host" | "content-md5" | "content-type")
@@ -67,7 +68,7 @@ pub fn sign_request(
     );
     parts
         .headers
-        .insert(header::AUTHORIZATION, ascii(&authorization));
+        .insert(header::AUTHORIZATION, header_value(&authorization));
 }
 
 /// Returns the query of a presigned URL: the request's own parameters and a signature that covers all its headers,
@@ -128,6 +129,20 @@ mod tests {
 
     use super::*;
     use crate::auth::Authenticator;
+
+    #[test]
+    fn region_need_not_be_ascii() {
+        let request = http::Request::get("/").header("host", "h");
+        let (mut parts, ()) = request.body(()).unwrap().into_parts();
+        let purpose = Purpose {
+            service: "s3",
+            region: "zürich",
+        };
+        let now = Timestamp::from_millis(1_700_000_000_000);
+        sign_request(&mut parts, "somebody", &SecretKey::new("s"), purpose, now);
+        let authorization = str::from_utf8(parts.headers["authorization"].as_bytes()).unwrap();
+        assert!(authorization.contains("/zürich/s3/"), "{authorization}");
+    }
 
     #[test]
     fn signed_request_is_accepted_for_its_service_only() {

@@ -33,7 +33,7 @@ fn at(amz_date: &str) -> Timestamp {
 fn head(method: &str, target: &str, headers: &[(&str, &str)]) -> Parts {
     let mut request = http::Request::builder().method(method).uri(target);
     for (name, value) in headers {
-        request = request.header(*name, *value);
+        request = request.header(*name, value.as_bytes());
     }
     request.body(()).unwrap().into_parts().0
 }

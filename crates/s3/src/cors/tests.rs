@@ -56,6 +56,13 @@ fn first_matching_rule_determines_the_response_headers() {
 }
 
 #[test]
+fn origin_that_is_not_ascii_is_returned() {
+    let origin = "zürich.suffix";
+    let response = rules().preflight(origin, CorsMethod::Get, &[]).unwrap();
+    assert_eq!(response[ORIGIN].as_bytes(), origin.as_bytes());
+}
+
+#[test]
 fn preflight_response_contains_all_settings_of_the_rule() {
     let mut one = rule(&[CorsMethod::Get, CorsMethod::Head], &["https://a"], &["*"]);
     one.expose_headers = vec!["ETag".to_owned(), "x-amz-meta-a".to_owned()];

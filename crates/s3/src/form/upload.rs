@@ -138,7 +138,7 @@ impl PostResponse {
         };
         let headers = response.headers_mut();
         for (name, text) in [(header::ETAG, etag), (header::LOCATION, response_location)] {
-            if let Ok(value) = HeaderValue::from_str(&text) {
+            if let Ok(value) = HeaderValue::from_bytes(text.as_bytes()) {
                 headers.insert(name, value);
             }
         }
@@ -301,6 +301,14 @@ mod tests {
             ),
             "{document}"
         );
+    }
+
+    #[test]
+    fn redirect_keeps_a_path_that_is_not_ascii() {
+        let response = stored(&[("success_action_redirect", "http://x/zürich")]);
+        assert_eq!(response.status(), 303);
+        let location = response.headers()["location"].as_bytes();
+        assert!(location.starts_with("http://x/zürich?".as_bytes()));
     }
 
     #[test]

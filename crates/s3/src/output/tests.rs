@@ -467,7 +467,7 @@ fn quiet_delete_objects_response_lists_only_failures() {
 fn read(object: &ObjectVersion, query: &str, headers: &[(&str, &str)]) -> Response<()> {
     let mut request = http::Request::get(format!("/bucket/key{query}"));
     for (name, value) in headers {
-        request = request.header(*name, *value);
+        request = request.header(*name, value.as_bytes());
     }
     let parts = request.body(()).unwrap().into_parts().0;
     let identity = cairn_policy::Identity::standalone(

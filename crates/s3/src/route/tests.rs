@@ -6,7 +6,7 @@ fn parts(method: &str, host: &str, target: &str, headers: &[(&str, &str)]) -> Pa
         .uri(target)
         .header("host", host);
     for (name, value) in headers {
-        request = request.header(*name, *value);
+        request = request.header(*name, value.as_bytes());
     }
     request.body(()).unwrap().into_parts().0
 }

@@ -55,9 +55,8 @@ impl WebPages {
         if browser.is_secure() || browser.is_behind_proxy() || self.has_public_url {
             return None;
         }
-        format!("https://{}{}", browser.host()?, uri.path_and_query()?)
-            .try_into()
-            .ok()
+        let location = format!("https://{}{}", browser.host()?, uri.path_and_query()?);
+        HeaderValue::from_bytes(location.as_bytes()).ok()
     }
 }
 

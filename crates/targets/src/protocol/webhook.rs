@@ -26,12 +26,13 @@ pub(super) fn open(server: Server<'_>) -> Result<Box<dyn Connection>, Failure> {
         None if secret.contains(' ') => secret.to_owned(),
         None => format!("Bearer {secret}"),
     });
+    let authorization = authorization.map(|text| HeaderValue::from_bytes(text.as_bytes()));
     let uri = &server.address.uri;
     let query = uri.query().map(|query| format!("?{query}"));
     Ok(Box::new(Webhook {
         http: server.http_client()?,
         path_and_query: [uri.path(), &query.unwrap_or_default()].concat().parse()?,
-        authorization: authorization.map(HeaderValue::try_from).transpose()?,
+        authorization: authorization.transpose()?,
     }))
 }
 

@@ -24,7 +24,7 @@ fn look_up(access_key: &str) -> Option<Credential> {
 fn head(method: &str, target: &str, headers: &[(&str, &str)]) -> Parts {
     let mut request = http::Request::builder().method(method).uri(target);
     for (name, value) in headers {
-        request = request.header(*name, *value);
+        request = request.header(*name, value.as_bytes());
     }
     request.body(()).unwrap().into_parts().0
 }
