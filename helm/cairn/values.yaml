@@ -283,7 +283,7 @@ audit:
   target: ""
 
 # Lets pods exchange the tokens of their service accounts for temporary keys: see "Pods without keys" in
-# docs/operate/kubernetes.md. The gateways then get a token of their own, to fetch the issuer's keys from the API server.
+# docs/reference/helm.md. The gateways then get a token of their own, to fetch the issuer's keys from the API server.
 podIdentity:
   enabled: false
   # `kubectl get --raw /.well-known/openid-configuration` shows it. By default

@@ -1,5 +1,5 @@
 # A Cairn cluster on one machine: 3 metadata nodes, 4 storage nodes and 2 gateways behind HAProxy.
-# See docs/operate/cluster.md.
+# See docs/reference/other-setups.md.
 # For websites, remove the mark "#websites" and one space from the lines that begin with it, also in haproxy.cfg.
 name: cairn
 

@@ -1,4 +1,4 @@
-# One Cairn server with its data in a volume. See docs/operate/one-server.md.
+# One Cairn server with its data in a volume. See docs/reference/other-setups.md.
 # For websites, remove the mark "#websites" and one space from the lines that begin with it.
 name: cairn-single
 

@@ -51,7 +51,7 @@ class Cluster(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
         cls.addClassCleanup(compose, "down", "--volumes", "--timeout=0")
-        block = "".join(guide.commands("Compose"))
+        block = "".join(guide.commands("Compose", "../reference/other-setups.md"))
         run("bash", "-ec", guide.after_build(block, "docker build"), cwd=REPOSITORY, timeout=TIMEOUT_SECONDS)
         cls.s3 = client(
             ENDPOINT,

@@ -10,8 +10,10 @@ from unittest import mock
 import boto3
 from botocore.exceptions import ClientError
 from commands import create, run
+from pages import DOCS
 from release import CONTENT, NAME, Object, ReleaseTest, assert_stored, documented, store
 
+PAGE = DOCS / "reference/helm.md"
 HEADING = "Pods without keys"
 
 
@@ -36,13 +38,13 @@ class PodIdentity(ReleaseTest):
         keys = {"AWS_ACCESS_KEY_ID": root["access-key"], "AWS_SECRET_ACCESS_KEY": root["secret-key"]}
         variables = self.outside_pods | keys | {"S3": self.outside_pods["AWS_ENDPOINT_URL"]}
         exports = [f"export {name}={shlex.quote(value)}" for name, value in variables.items()]
-        self.release.shell(*exports, *documented(HEADING))
+        self.release.shell(*exports, *documented(HEADING, page=PAGE))
 
     def start_pod(self) -> None:
         run("kubectl", "create", "namespace", "web")
         self.addCleanup(run, "kubectl", "delete", "namespace", "web", "--wait=false")
         run("kubectl", "--namespace=web", "create", "serviceaccount", "app")
-        manifest = "\n".join(documented(HEADING, "yaml")).replace(".store.", f".{self.release.namespace}.")
+        manifest = "\n".join(documented(HEADING, "yaml", PAGE)).replace(".store.", f".{self.release.namespace}.")
         pod = json.loads(run("kubectl", "create", "--dry-run=client", "--output=json", "--filename=-", stdin=manifest))
         [server] = self.release.get("pod", "cairn-meta-0")["spec"]["containers"]
         pod["spec"]["containers"][0].update(image=server["image"], imagePullPolicy="Never", command=["sleep", "1h"])

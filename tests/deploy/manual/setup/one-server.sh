@@ -1,4 +1,4 @@
 # shellcheck shell=bash
-# Creates the place of the backup, and the disk that is added. Only the test's namespace has the mount.
+# Creates the place of the backup. Only the test's namespace has the mount.
 mount -t tmpfs tmpfs /mnt
-mkdir -p /mnt/backup/cairn /mnt/disk5/cairn
+mkdir -p /mnt/backup/cairn
