@@ -1,5 +1,7 @@
 //! Findings of a status, grouped by their titles, with the effects under their causes. Does no I/O.
 
+use std::collections::BTreeSet;
+
 use cairn_admin_api::status::{
     Advice, ClusterStatus, DiskStateName, DiskStatus, Finding, FindingKind, NodeRole, NodeStatus,
     Rank, Subject,
@@ -42,8 +44,8 @@ impl<'a> Problem<'a> {
     pub(super) fn level(&self) -> (&'static str, &'static str) {
         match self.advice.known_rank() {
             Rank::Outage => (text::health::outage(), "bad"),
-            Rank::Cause | Rank::Effect => (text::health::problem(), "warn"),
-            Rank::Warning => (text::health::warning(), "info"),
+            Rank::Cause | Rank::Effect => (text::health::problem(), "bad"),
+            Rank::Warning => (text::health::warning(), "warn"),
         }
     }
 
@@ -94,6 +96,13 @@ impl<'a> Problem<'a> {
         let effects = self.effects().into_iter();
         let titles: Vec<String> = effects.map(|effect| effect.advice.title).collect();
         titles.join(" · ")
+    }
+
+    /// Returns the sections of the manual about the findings. Findings of several kinds can share a title.
+    pub(super) fn manual(&self) -> String {
+        let findings = self.findings.iter();
+        let sections: BTreeSet<&str> = findings.map(|finding| finding.manual.as_str()).collect();
+        Vec::from_iter(sections).join(", ")
     }
 
     pub(super) fn since(&self) -> Option<Timestamp> {
@@ -204,6 +213,13 @@ pub(super) fn repair_work(status: &ClusterStatus) -> Option<String> {
     let report = &repair.report;
     let size = format::size(report.pending_bytes);
     let rate = format::size(report.bytes_per_second);
+    let waiting = if repair.first_grace_end_ms().is_some() {
+        Some(text::repair::waiting_for_return())
+    } else if !repair.disks_without_spare.is_empty() && report.stuck.is_empty() {
+        Some(text::repair::waiting_for_replacement())
+    } else {
+        None
+    };
     let sentences = [
         repair.is_paused.then(|| text::repair::paused().to_owned()),
         (report.pending_shards > 0).then(|| text::repair::pending(size)),
@@ -211,6 +227,7 @@ pub(super) fn repair_work(status: &ClusterStatus) -> Option<String> {
         repair
             .seconds_left
             .map(|left| text::repair::until(format::duration(left), rate)),
+        waiting.map(str::to_owned),
         report
             .stuck
             .first()

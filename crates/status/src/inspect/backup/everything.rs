@@ -16,6 +16,9 @@ const BACKUP_COMMAND: &str = "cairn admin backup now --wait";
 const SPACE_CURE: &str = "enlarge the place, delete points with `cairn admin backup forget`, or lower backup.retention or \
                           backup.keep and run `cairn admin backup prune --shorten`";
 
+const SHORTENING_CURE: &str = "enlarge the place, or give the existing points the present, shorter retention with \
+                               `cairn admin backup prune --shorten`, which makes enough room";
+
 /// Returns the findings of the status: those of the backup itself, and whether one disk holds all copies.
 pub(crate) fn check(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
     // Without a node that writes the backup, only its location is known.
@@ -60,7 +63,9 @@ pub fn check_state(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
     if let Some(error) = backup.error.as_ref().filter(|error| !is_reported(error)) {
         let cause = format!("the backup at {place} has failed: {error}");
         let finding = FindingKind::BackupStale.about(Subject::Place(place.clone()), cause);
-        findings.push(if backup.is_full {
+        findings.push(if backup.shortening_makes_room {
+            finding.cure(SHORTENING_CURE)
+        } else if backup.is_full {
             finding.cure(SPACE_CURE)
         } else {
             finding.repeat_cure_with("remove the cause, and make a new backup", BACKUP_COMMAND)
@@ -325,6 +330,22 @@ mod tests {
             assert_eq!(findings.len(), 1, "{text}");
             assert_eq!(findings[0].kind.known(), Some(kind));
             assert!(findings[0].message.contains(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn cure_for_a_full_place_depends_on_whether_shortening_makes_room() {
+        for (shortening_makes_room, expected) in [(true, SHORTENING_CURE), (false, SPACE_CURE)] {
+            let backup = FullBackup {
+                restorable_ms: Some(1000),
+                error: Some("no space".to_owned()),
+                is_full: true,
+                shortening_makes_room,
+                ..FullBackup::default()
+            };
+            let findings = check_state(&backup, 2000);
+            let cure = findings[0].cure.as_ref().unwrap();
+            assert_eq!(cure.action, expected);
         }
     }
 
