@@ -25,14 +25,6 @@ fn all_formats_keep_values_as_typed() {
 }
 
 #[test]
-fn json_strings_may_have_unprintable_characters() {
-    let value = "\u{7f}\u{80}\u{85}\u{9f}\u{fffe}\u{ffff}";
-    let converted = json(&format!("{{\"a\": \"{value}\"}}"));
-    let parsed: serde_json::Value = serde_json::from_str(&converted).unwrap();
-    assert_eq!(parsed["a"], value);
-}
-
-#[test]
 fn own_keys_take_precedence_over_merged_ones() {
     assert_eq!(
         json("a: &a {x: 1, y: 2}\nb: {<<: *a, y: 3}"),
@@ -46,7 +38,6 @@ fn mistakes_in_yaml_name_line_and_remedy_but_no_value() {
         ("a:\n\t- canary", 2, "not with tabs"),
         ("a: 1\nb: *canary", 2, "in quotes"),
         ("a: 1\nb: !canary x", 2, "in quotes"),
-        ("a: 1\nb: [>canary]", 2, "|, > or a bracket in quotes"),
         ("a: 1\nb: “canary”", 2, "typographic quotes"),
         ("a:\n\u{a0}\u{a0}b: canary", 2, "no-break space"),
         ("a:\n  b:\u{a0}canary", 2, "no-break space"),

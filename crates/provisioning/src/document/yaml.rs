@@ -5,7 +5,6 @@
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
-use std::fmt::Write;
 
 use cairn_runtime::text::{self, Position};
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, StrInput, Tag};
@@ -22,8 +21,7 @@ const NODE_LEN: usize = 64;
 
 const COMMENT_ADVICE: &str = "a comment begins with #";
 
-const QUOTE_ADVICE: &str =
-    "put a value that begins with *, &, !, %, @, `, |, > or a bracket in quotes";
+const QUOTE_ADVICE: &str = "put a value that begins with *, &, !, %, @, ` or a bracket in quotes";
 
 /// Builds nodes from the events of the parser.
 struct Builder<'a> {
@@ -256,9 +254,8 @@ fn height(node: &Node) -> usize {
     1 + below.unwrap_or(0)
 }
 
-/// Rewrites the parts of valid JSON that the YAML parser rejects: tabs between values, unprintable characters
-/// in strings, and characters that are escaped as a UTF-16 surrogate pair. Lines keep their numbers. Other
-/// texts are returned unchanged.
+/// Rewrites the two parts of valid JSON that the YAML parser rejects: tabs between values, and characters that
+/// are escaped as a UTF-16 surrogate pair. Lines keep their numbers. Other texts are returned unchanged.
 fn adapt_json(text: &str) -> Cow<'_, str> {
     /// Length of an escaped surrogate pair, such as `\ud83e\udea8`.
     const PAIR_LEN: usize = 12;
@@ -281,21 +278,7 @@ fn adapt_json(text: &str) -> Cow<'_, str> {
         rest = after;
     }
     adapted.push_str(rest);
-    Cow::Owned(escape_unprintable(&adapted.replace('\t', " ")))
-}
-
-/// Escapes the characters that JSON allows in a string, but that the YAML parser accepts only as `\uXXXX`.
-fn escape_unprintable(json: &str) -> String {
-    let mut escaped = String::with_capacity(json.len());
-    for letter in json.chars() {
-        if matches!(letter, '\u{7f}'..='\u{9f}' | '\u{fffe}' | '\u{ffff}') {
-            write!(escaped, "\\u{:04x}", u32::from(letter))
-                .expect("writing to a string does not fail");
-        } else {
-            escaped.push(letter);
-        }
-    }
-    escaped
+    Cow::Owned(adapted.replace('\t', " "))
 }
 
 fn position(marker: &Marker) -> Position {
