@@ -344,8 +344,8 @@ mod tests {
                 ..FullBackup::default()
             };
             let findings = check_state(&backup, 2000);
-            let cure = findings[0].cure.as_ref().unwrap();
-            assert_eq!(cure.action, expected);
+            let message = &findings[0].message;
+            assert!(message.contains(expected), "{message}");
         }
     }
 
