@@ -28,7 +28,7 @@ pub fn state_hash<S: Store>(store: &S) -> Result<u128, StoreError> {
 /// The row cannot be read.
 pub fn group_clock<S: Store>(store: &S) -> Result<Timestamp, StoreError> {
     let row = record::get(store, &key::group())?;
-    Ok(row.map(|row| row.clock).unwrap_or_default())
+    Ok(row.map_or_default(|row| row.clock))
 }
 
 /// Returns the operator's controls from the root group's rows, without reading the whole topology.

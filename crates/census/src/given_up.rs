@@ -64,7 +64,7 @@ impl GivenUp {
                 Err(MutateError::Refused(Refusal::TopologyConflict { .. }))
                     if attempts < ATTEMPTS_MAX =>
                 {
-                    attempts += 1
+                    attempts += 1;
                 }
                 replaced => return replaced.map(|()| result),
             }

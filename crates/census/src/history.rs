@@ -151,7 +151,7 @@ impl History {
     /// # Errors
     /// See `MutateError`.
     pub async fn store(&self, records: &WorkRecords) -> Result<(), MutateError> {
-        let cause = self.cause.map(Cause::name).unwrap_or_default();
+        let cause = self.cause.map_or_default(Cause::name);
         let value = format!("{} {} {cause}", self.began_ms, self.parent_ms);
         records.put(HISTORY_RECORD, value.into()).await
     }

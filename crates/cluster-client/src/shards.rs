@@ -344,7 +344,7 @@ impl ShardClient {
     ) -> BoxFuture<'_, Result<ShardList, ShardError>> {
         let request = ListBlobsRequest {
             disk: id_bytes(disk),
-            after: after.as_ref().map(blob_bytes).unwrap_or_default(),
+            after: after.as_ref().map_or_default(blob_bytes),
             placement_group: placement_group.map_or(0, PlacementGroupId::get),
             by_placement_group: placement_group.is_some(),
             skipped_groups: Vec::new(),
@@ -365,7 +365,7 @@ impl ShardClient {
     ) -> Result<Vec<ShardSummary>, ShardError> {
         let request = ListBlobsRequest {
             disk: id_bytes(disk),
-            after: after.as_ref().map(blob_bytes).unwrap_or_default(),
+            after: after.as_ref().map_or_default(blob_bytes),
             skipped_groups: layout
                 .groups_on(disk)
                 .map(|(group, _)| group.id.get())
@@ -624,7 +624,7 @@ fn disk_summary(message: DiskSummaryMessage) -> Result<DiskSummary, ShardError> 
         health: disks::health_of(&message),
         health_reason: message.health_reason,
         latency: message.latency.map(Into::into),
-        scrub: message.scrub.map(Into::into).unwrap_or_default(),
+        scrub: message.scrub.map_or_default(Into::into),
         path: message.path,
         out_of_service: (!message.in_service).then_some(message.reason),
         capacity_bytes: message.capacity_bytes,

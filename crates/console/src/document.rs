@@ -59,7 +59,7 @@ pub(crate) struct Members<T>(pub(crate) Vec<T>);
 
 impl<T: Document> Document for Members<T> {
     fn read(value: &Value) -> Self {
-        Self(value.get("member").map(Vec::read).unwrap_or_default())
+        Self(value.get("member").map_or_default(Vec::read))
     }
 }
 

@@ -114,8 +114,7 @@ impl Run {
             .request
             .position
             .as_ref()
-            .map(|position| position.totals)
-            .unwrap_or_default();
+            .map_or_default(|position| position.totals);
         self.unnamed_of(&[totals.restored, totals.deleted, totals.skipped])
     }
 

@@ -257,7 +257,7 @@ impl Input {
                 Some(default) => words::default(hint, default),
                 None => hint.to_owned(),
             },
-            value: stored.map(|row| row.value.clone()).unwrap_or_default(),
+            value: stored.map_or_default(|row| row.value.clone()),
             is_secret: is_secret(name) || name == NEW_URL,
             is_stored: stored.is_some(),
             pin_note: row.and_then(pin_note),

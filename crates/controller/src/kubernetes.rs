@@ -227,9 +227,7 @@ impl ApiServer {
             let authorization = format!("Bearer {}", token.trim());
             request = request.header(header::AUTHORIZATION, authorization.as_bytes());
         }
-        let body = body
-            .map(|body| Bytes::from(body.to_string()))
-            .unwrap_or_default();
+        let body = body.map_or_default(|body| Bytes::from(body.to_string()));
         request
             .body(body)
             .map_err(|error| ApiError::NoResponse(error.to_string()))

@@ -84,9 +84,9 @@ pub fn verify_frames(
             hashes_len: hashes.len(),
         });
     }
-    let expected = hashes.chunks_exact(HASH_LEN);
+    let (expected, _) = hashes.as_chunks::<HASH_LEN>();
     for ((frame, data), expected) in (first_frame..).zip(data.chunks(FRAME_LEN)).zip(expected) {
-        if frame_hash(blob, stripe, shard, frame, data) != expected {
+        if frame_hash(blob, stripe, shard, frame, data) != *expected {
             return Err(FrameError::Mismatch(frame));
         }
     }

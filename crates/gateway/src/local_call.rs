@@ -36,10 +36,6 @@ pub(crate) use body::LocalBody;
 const REPLICATION_KEY: &str = "cairn-replication";
 
 /// Party in whose name a client calls the gateway of its own process.
-#[expect(
-    clippy::large_enum_variant,
-    reason = "a caller is moved only once, into its client"
-)]
 pub enum Caller {
     /// The root user, from the loopback address.
     Root,

@@ -110,10 +110,7 @@ impl BucketRules {
         let job = Job::of(&settings)?;
         Ok(Self {
             id: bucket.bucket,
-            origin: job
-                .as_ref()
-                .map(|job| job.traits.origin())
-                .unwrap_or_default(),
+            origin: job.as_ref().map_or_default(|job| job.traits.origin()),
             ownership: parsed(
                 &settings,
                 DocumentKind::OwnershipControls,
@@ -145,8 +142,7 @@ impl BucketRules {
             notifications: parsed(&settings, DocumentKind::Notification, parse_notification)?
                 .unwrap_or_default(),
             replication: parsed(&settings, DocumentKind::Replication, parse_replication)?
-                .map(|rules| cairn_replication::Rules::new(&rules))
-                .unwrap_or_default(),
+                .map_or_default(|rules| cairn_replication::Rules::new(&rules)),
             next_quota_query_ms: AtomicU64::new(0),
             account,
             acl: settings.acl.clone().unwrap_or_else(|| Acl::private(&owner)),

@@ -60,7 +60,6 @@ impl Importer {
     ///
     /// # Errors
     /// The secret key of the source cannot be decrypted.
-    #[must_use]
     pub fn link<'a>(
         &'a self,
         bucket: Arc<BucketEntry>,

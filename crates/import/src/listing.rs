@@ -40,7 +40,6 @@ impl Link {
     ///
     /// # Errors
     /// One of the sides cannot be listed.
-    #[must_use]
     pub fn list_objects<'a>(&'a self, query: &'a ListObjects) -> Listed<'a, ObjectPage> {
         Box::pin(async move {
             let window = Window {
@@ -67,7 +66,6 @@ impl Link {
     ///
     /// # Errors
     /// One of the sides cannot be listed.
-    #[must_use]
     pub fn list_versions<'a>(&'a self, query: &'a ListVersions) -> Listed<'a, VersionPage> {
         Box::pin(async move {
             let window = Window {

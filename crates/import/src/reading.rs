@@ -42,7 +42,6 @@ impl Link {
     ///
     /// # Errors
     /// The state at the source is unknown.
-    #[must_use]
     pub fn look_up<'a>(
         &'a self,
         key: &'a ObjectKey,
@@ -110,7 +109,6 @@ impl Link {
     ///
     /// # Errors
     /// `Changed` if the source no longer has these bytes.
-    #[must_use]
     pub fn read<'a>(
         &'a self,
         object: &'a ObjectVersion,

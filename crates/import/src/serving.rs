@@ -84,7 +84,7 @@ fn check_headers(headers: &HeaderMap, copy: &ObjectVersion) -> Result<(), String
     let id = NamedVersion::of(copy.version, copy.is_null).to_string();
     let standard = [
         ("etag", Some(format!("\"{}\"", copy.etag))),
-        ("x-amz-version-id", Some(id).filter(|_| !copy.is_null)),
+        ("x-amz-version-id", (!copy.is_null).then_some(id)),
         ("content-type", stored.content_type.clone()),
         ("content-encoding", stored.content_encoding.clone()),
         ("content-language", stored.content_language.clone()),

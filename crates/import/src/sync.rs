@@ -79,7 +79,6 @@ impl Link {
     ///
     /// # Errors
     /// A version of the key cannot be copied.
-    #[must_use]
     pub fn adopt<'a>(&'a self, key: &'a ObjectKey) -> BoxFuture<'a, Result<(), ImportError>> {
         Box::pin(self.demand(key, Demand::Write))
     }
@@ -88,7 +87,6 @@ impl Link {
     ///
     /// # Errors
     /// A version of the key cannot be copied.
-    #[must_use]
     pub fn fetch<'a>(&'a self, key: &'a ObjectKey) -> BoxFuture<'a, Result<(), ImportError>> {
         Box::pin(self.demand(key, Demand::Read))
     }

@@ -141,7 +141,7 @@ impl Vault {
             request = request.header("x-vault-namespace", self.config.namespace.as_bytes());
         }
         let request = request
-            .body(Bytes::from(body.map(Value::to_string).unwrap_or_default()))
+            .body(Bytes::from(body.map_or_default(Value::to_string)))
             .map_err(unavailable)?;
         let sent = self.config.client.send(request, RESPONSE_LEN_MAX).await;
         sent.map_err(|error| unavailable(error_chain(&error)))

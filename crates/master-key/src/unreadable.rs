@@ -36,7 +36,7 @@ impl UnreadableKeys {
         cluster_keys: &[ClusterKey],
         lost: &[KeyId],
     ) -> Option<Self> {
-        let own = ring.map(KeyRing::ids).unwrap_or_default();
+        let own = ring.map_or_default(KeyRing::ids);
         let access_keys = access_keys(identities).filter(|(_, id)| !own.contains(id));
         let access_keys: Vec<_> = access_keys.collect();
         let cluster_keys = cluster_keys.iter().filter_map(|key| {
@@ -64,7 +64,7 @@ impl UnreadableKeys {
         identities: &Identities,
         cluster_keys: &[ClusterKey],
     ) -> Option<Self> {
-        let own = ring.map(KeyRing::ids).unwrap_or_default();
+        let own = ring.map_or_default(KeyRing::ids);
         if master_keys_in_use(identities, cluster_keys).any(|id| own.contains(&id)) {
             return None;
         }

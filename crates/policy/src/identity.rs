@@ -82,8 +82,7 @@ impl Identity {
         let kind = session.as_ref().map(|session| session.kind);
         let (bucket_policy_keys, mut subject_names) = subject
             .standalone_names()
-            .map(|names| (keys::of_standalone(&subject, &names, kind), names))
-            .unwrap_or_default();
+            .map_or_default(|names| (keys::of_standalone(&subject, &names, kind), names));
         subject_names.arns.extend(subject_arn.spellings());
         if let Subject::ClusterRoot(id) = &subject {
             let as_user = Arn::new(&subject_arn.account, ArnKind::User, "/", id.as_str());

@@ -258,9 +258,7 @@ impl Comparison<'_> {
             );
         }
         Ok(match listing.next {
-            Some((key, id)) => {
-                ComparePosition::Source(key, id.map(|id| id.to_string()).unwrap_or_default())
-            }
+            Some((key, id)) => ComparePosition::Source(key, id.map_or_default(|id| id.to_string())),
             None => ComparePosition::Destination(String::new(), String::new()),
         })
     }

@@ -165,9 +165,7 @@ pub(crate) async fn destinations(
         }
     }
     if batches.is_empty() {
-        let which = wanted
-            .map(|name| format!(" with the destination {name}"))
-            .unwrap_or_default();
+        let which = wanted.map_or_default(|name| format!(" with the destination {name}"));
         return Err(ReplicationError::NotFound(format!(
             "bucket {bucket} has no enabled replication rule{which}"
         )));

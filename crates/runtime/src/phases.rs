@@ -136,7 +136,7 @@ impl Phases {
     /// Returns the phase with the most time.
     pub fn longest(&self) -> Phase {
         let longest = self.list().into_iter().max_by_key(|(_, time_us)| *time_us);
-        longest.map(|(phase, _)| phase).unwrap_or_default()
+        longest.map_or_default(|(phase, _)| phase)
     }
 
     /// Returns the microseconds that the server is responsible for: all but `Client` and `Idle`.

@@ -53,7 +53,7 @@ impl SettingsView {
             let start = hash.get(..FINGERPRINT_LEN).filter(|_| is_secret(&name));
             let view = PinView {
                 value: shown(&name, &pin.value).to_owned(),
-                fingerprint: start.map(hex::encode).unwrap_or_default(),
+                fingerprint: start.map_or_default(hex::encode),
                 origin: pin.origin,
             };
             (name, view)

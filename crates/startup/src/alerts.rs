@@ -60,7 +60,7 @@ impl AlertService {
 impl HostedService for AlertService {
     fn view(&self) -> Bytes {
         let alerter = self.alerter();
-        alerter.map(|alerter| alerter.view()).unwrap_or_default()
+        alerter.map_or_default(|alerter| alerter.view())
     }
 
     fn call(&self, request: Bytes) -> BoxFuture<'_, Bytes> {

@@ -87,9 +87,7 @@ impl Services {
             further_root_keys: secrets.root.further.iter().map(key_pair).collect(),
             is_ceph: Dialect::from(config.s3.dialect) == Dialect::Ceph,
             limits: settings::iam_limits(config),
-            configured_providers: federation
-                .map(Federation::provider_names)
-                .unwrap_or_default(),
+            configured_providers: federation.map_or_default(Federation::provider_names),
         };
         let own_directory = if clients.is_cluster() {
             let of_node = Some(config.meta.directory.clone()).filter(|path| path.is_dir());

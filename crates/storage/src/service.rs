@@ -348,7 +348,7 @@ impl proto::storage_server::Storage for StorageService {
         };
         let digests = digests
             .into_iter()
-            .map(|one| one.map(encode).unwrap_or_default())
+            .map(|one| one.map_or_default(encode))
             .collect();
         Ok(Response::new(proto::DigestShardsResponse { digests }))
     }

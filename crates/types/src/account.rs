@@ -115,7 +115,7 @@ impl fmt::Display for AccessKeyId {
 
 impl fmt::Debug for AccessKeyId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "access key {:?}", &self.0)
+        write!(f, "access key {:?}", self.0)
     }
 }
 

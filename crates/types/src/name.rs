@@ -94,7 +94,7 @@ impl fmt::Display for BucketName {
 
 impl fmt::Debug for BucketName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "bucket {:?}", &self.0)
+        write!(f, "bucket {:?}", self.0)
     }
 }
 
@@ -146,7 +146,7 @@ impl fmt::Display for ObjectKey {
 
 impl fmt::Debug for ObjectKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "key {:?}", &self.0)
+        write!(f, "key {:?}", self.0)
     }
 }
 

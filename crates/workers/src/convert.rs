@@ -343,7 +343,7 @@ impl Converter {
             self.convert(&destinations, |_| true, from, &mut job)
                 .await?
         };
-        journal.position = next.map(|blob| blob.to_string()).unwrap_or_default();
+        journal.position = next.map_or_default(|blob| blob.to_string());
         if next.is_none() {
             let has_work = job.state == ConversionState::Counting && job.due.blobs > 0;
             job.state = if has_work {

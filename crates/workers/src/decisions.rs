@@ -225,10 +225,7 @@ impl<'a> Situation<'a> {
     pub(crate) fn usage(self, census: Option<&Census>) -> Usage {
         let disks = self.disks.readable();
         let disks = disks.iter().map(|disk| (disk.disk, DiskUsage::from(disk)));
-        let sizes = census
-            .map(Census::member_bytes)
-            .unwrap_or_default()
-            .into_iter();
+        let sizes = census.map_or_default(Census::member_bytes).into_iter();
         Usage {
             disks: disks.collect(),
             groups: sizes

@@ -352,7 +352,7 @@ impl Cluster {
     pub fn log_of(&self, name: &str) -> String {
         let mut logs = self.logs().into_iter();
         let log = logs.find(|(process, _)| process == name);
-        log.map(|(_, log)| log).unwrap_or_default()
+        log.map_or_default(|(_, log)| log)
     }
 
     /// Returns the log lines that report a panic or an error, except those that contain one of `expected`.

@@ -5,11 +5,6 @@
     clippy::disallowed_methods,
     reason = "tests see the cluster from outside: real clocks, and tasks that end with their runtime"
 )]
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    reason = "a test panics if the cluster misbehaves, in its helpers too"
-)]
 
 mod fixture;
 mod registers;

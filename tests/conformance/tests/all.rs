@@ -6,11 +6,6 @@
     clippy::disallowed_methods,
     reason = "tests run on real clocks, and their tasks end with their runtime"
 )]
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    reason = "a test panics if the server misbehaves, in its helpers too"
-)]
 
 mod encryption_requests;
 mod rename_object;

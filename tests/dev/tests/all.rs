@@ -5,11 +5,6 @@
     clippy::disallowed_methods,
     reason = "tests see the server from outside: real clocks and their own environment"
 )]
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    reason = "a test panics if the server misbehaves, in its helpers too"
-)]
 
 mod access;
 mod access_log;

@@ -300,8 +300,8 @@ fn no_object_is_reported_missing_with_three_of_six_directories_lost() {
     let server = Server::start(&options);
     runtime.block_on(write_all(&server.client(), &test_objects));
     assert!(server.terminate(EXIT_TIMEOUT).success());
-    for at in 3..6 {
-        fs::remove_dir_all(&options.disks[at]).unwrap();
+    for disk in &options.disks[3..6] {
+        fs::remove_dir_all(disk).unwrap();
     }
     let server = Server::start(&options);
     let client = server.client();

@@ -5,8 +5,7 @@
     clippy::cast_precision_loss,
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    clippy::indexing_slicing,
-    reason = "a model in floating point, whose ids are positions in its own lists"
+    reason = "a model in floating point"
 )]
 
 mod hardware;

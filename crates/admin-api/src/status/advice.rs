@@ -164,7 +164,7 @@ impl ClusterStatus {
             Subject::Gateway(name) | Subject::Place(name) => name.clone(),
             Subject::Named(node) if finding.kind == FindingKind::DiskNearlyFull => {
                 let metadata = self.meta_disks.iter().find(|disk| disk.node == *node);
-                metadata.map(|disk| disk.path.clone()).unwrap_or_default()
+                metadata.map_or_default(|disk| disk.path.clone())
             }
             Subject::Replica { node, .. } if is_cluster => node.clone(),
             Subject::Directory { .. } | Subject::Consumer { .. } => finding.subject.to_string(),

@@ -256,9 +256,7 @@ async fn report(
     }
     let pool = layout.pool(layout.topology().write_pool);
     Ok(ConvertReport {
-        profile: pool
-            .map(|pool| pool.profile.to_string())
-            .unwrap_or_default(),
+        profile: pool.map_or_default(|pool| pool.profile.to_string()),
         has_class_pools: layout.written_pools().len() > 1,
         conversions,
     })

@@ -134,8 +134,7 @@ fn describe<'a>(
             group: group.id.get(),
             pool: layout
                 .pool(group.pool)
-                .map(|pool| pool.name.clone())
-                .unwrap_or_default(),
+                .map_or_default(|pool| pool.name.clone()),
             members: members.collect(),
             is_retiring: group.is_retiring,
             is_filled: group.is_filled,

@@ -215,7 +215,7 @@ pub(crate) async fn change(admin: &Admin, change: ScrubChange) -> Result<ScrubSt
 }
 
 fn disk_scrub(node: &StorageNode, disk: DiskId, summary: Option<&DiskSummary>) -> DiskScrub {
-    let scrub = summary.map(|summary| summary.scrub).unwrap_or_default();
+    let scrub = summary.map_or_default(|summary| summary.scrub);
     let state = match summary.map(|summary| summary.health) {
         None | Some(DiskHealth::Failed | DiskHealth::Gone) => ScrubActivity::Unreachable,
         Some(_) if scrub.period.is_none() => ScrubActivity::Off,

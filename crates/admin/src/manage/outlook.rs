@@ -131,5 +131,5 @@ pub(crate) fn groups_on(layout: &Layout, disks: &[DiskId]) -> Vec<PlacementGroup
 /// Returns the name of a disk's node.
 pub(crate) fn node_name(layout: &Layout, disk: DiskId) -> String {
     let node = layout.node_of(disk);
-    node.map(|node| node.name.clone()).unwrap_or_default()
+    node.map_or_default(|node| node.name.clone())
 }

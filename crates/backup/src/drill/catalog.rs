@@ -35,10 +35,7 @@ impl RestoredCatalog {
         let mut all: Vec<BucketEntry> = Vec::new();
         loop {
             let query = Query::Root(RootQuery::Buckets {
-                after: all
-                    .last()
-                    .map(|last| last.name.to_string())
-                    .unwrap_or_default(),
+                after: all.last().map_or_default(|last| last.name.to_string()),
                 prefix: String::new(),
                 owner: None,
                 limit: PAGE_LEN,

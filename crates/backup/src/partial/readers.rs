@@ -205,7 +205,7 @@ mod tests {
                 to_path: to.to_owned(),
                 ..Plan::default()
             };
-            let former = former.map(rule).unwrap_or_default();
+            let former = former.map_or_default(rule);
             let receivers = new_receivers(&former, &rule(present), &plan);
             assert_eq!(receivers.len(), usize::from(is_new), "{from} to {to}");
         }

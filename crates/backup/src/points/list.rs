@@ -184,7 +184,7 @@ impl HistoryPoints {
             is_empty: newest
                 .as_ref()
                 .is_some_and(|point| point.objects == Some(0)),
-            lineage: newest.map(|point| point.lineage).unwrap_or_default(),
+            lineage: newest.map_or_default(|point| point.lineage),
         })
     }
 

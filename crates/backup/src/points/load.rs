@@ -109,7 +109,7 @@ impl SavedRows for RowScan<'_> {
         Box::pin(async move {
             require_free(self.directory, self.spare_bytes)?;
             let last = self.last.take().filter(|(of, _)| *of == group);
-            let after = last.map(|(_, key)| key).unwrap_or_default();
+            let after = last.map_or_default(|(_, key)| key);
             let rows = self.reader.rows(group, after).await;
             let rows = rows.map_err(io::Error::other)?;
             self.last = rows.last().map(|(key, _)| (group, key.clone()));

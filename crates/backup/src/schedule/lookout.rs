@@ -485,7 +485,7 @@ impl Lookout {
         }
         // A backup that is away or damaged still needs the keys that it needed before.
         if point.is_some() || backup.defect.is_none() {
-            let needed = point.map(Point::master_keys).unwrap_or_default();
+            let needed = point.map_or_default(Point::master_keys);
             let lost = dependencies::lost_keys(&memory.present, &self.site.keys);
             backup.master_keys = key_ids(needed.difference(&lost));
         }

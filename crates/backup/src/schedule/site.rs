@@ -127,7 +127,7 @@ impl Site {
     /// another backup would not bring those back.
     pub(crate) fn state(&self) -> FullBackup {
         let published = self.published.lock().clone();
-        published.map(|(_, state)| state).unwrap_or_default()
+        published.map_or_default(|(_, state)| state)
     }
 
     /// Changes the published state of the backup. `change` must not read the state through this value.
@@ -139,7 +139,7 @@ impl Site {
 
     /// Copies the times of the newest point from the published state into the gauges.
     pub(super) fn export_times(&self) {
-        let state = self.published().map(|(_, state)| state).unwrap_or_default();
+        let state = self.published().map_or_default(|(_, state)| state);
         let export = |name, time_ms: Option<u64>| {
             let seconds = time_ms.unwrap_or(0) / 1000;
             self.metrics.gauge(name, &[]).set(gauge_value(seconds));

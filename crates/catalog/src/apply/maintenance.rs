@@ -169,7 +169,7 @@ fn require_work_record<S: Store>(
     expected: &Bytes,
 ) -> Result<(), Error> {
     let present: Option<WorkRow> = context.get(&key::root::work_record(name))?;
-    if present.map(|row| row.0).unwrap_or_default() != *expected {
+    if present.map_or_default(|row| row.0) != *expected {
         return Err(conflict("the work record has changed since it was read").into());
     }
     Ok(())

@@ -54,7 +54,7 @@ fn check_move<S: Store>(
         row.require_row(&key::root::disk(disk), "a source of a move is missing")?;
     }
     let stored = row.get(&key::root::placement_group(group))?;
-    let members = stored.map(|stored| stored.0.members).unwrap_or_default();
+    let members = stored.map_or_default(|stored| stored.0.members);
     let has_member = usize::from(shard) < members.len();
     row.require(has_member, "the member of a move is missing");
     let moves: Vec<MemberMove> = record::all(row.audit.store, &key::root::moves_of(group))?;

@@ -321,7 +321,7 @@ impl Model {
                     return Err(AccountRefusal::EmailTaken);
                 }
                 account.created = known.map_or(now, |(known, _)| known.created);
-                let keys = known.map(|(_, keys)| keys.clone()).unwrap_or_default();
+                let keys = known.map_or_default(|(_, keys)| keys.clone());
                 self.0.insert(account.id.clone(), (account, keys));
             }
             AccountMutation::Delete { id } => {

@@ -54,7 +54,7 @@ fn compare_objects(store: &BTreeStore, model: &Model) {
         for text in KEYS {
             let key = ObjectKey::parse(text).unwrap();
             let versions = bucket.and_then(|bucket| bucket.versions.get(&key));
-            let versions = versions.map(Vec::as_slice).unwrap_or_default();
+            let versions = versions.map_or_default(Vec::as_slice);
             let get = |version| {
                 let query = DataQuery::Object {
                     bucket: id,

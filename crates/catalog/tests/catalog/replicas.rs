@@ -118,7 +118,7 @@ fn snapshot(group: &Group) -> Vec<(ListedVersion, Tags)> {
     let summaries = ["a", "b"]
         .into_iter()
         .flat_map(|key| group.history(key).versions);
-    let tags = summaries.map(|one| one.object.map(|object| object.tags).unwrap_or_default());
+    let tags = summaries.map(|one| one.object.map_or_default(|object| object.tags));
     group.all_versions().into_iter().zip(tags).collect()
 }
 

@@ -316,8 +316,7 @@ fn failure_domains(layout: &Layout, is_place: impl Fn(&Disk) -> bool) -> Failure
         node: disk.node,
         location: layout
             .node(disk.node)
-            .map(|node| node.location.clone())
-            .unwrap_or_default(),
+            .map_or_default(|node| node.location.clone()),
         capacity_bytes: if is_place(disk) {
             disk.capacity_bytes
         } else {

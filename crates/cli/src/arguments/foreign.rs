@@ -32,7 +32,7 @@ pub(super) fn minio_version(words: &[OsString], commit: Option<&str>) -> Option<
     let is_minio = Path::new(program).file_name()? == "minio";
     (is_minio && (flag == "--version" || flag == "-v")).then(|| {
         let version = env!("CARGO_PKG_VERSION");
-        let commit = commit.map(|id| format!(", {id}")).unwrap_or_default();
+        let commit = commit.map_or_default(|id| format!(", {id}"));
         format!("minio version {MINIO_RELEASE} (imitated by cairn {version}{commit})\n")
     })
 }

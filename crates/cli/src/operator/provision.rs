@@ -123,7 +123,7 @@ async fn apply(
         let result: Provisioned =
             done.with_context(|| format!("cannot provision {}", entry.subject()))?;
         let preview = previews.next().filter(|_| result.is_changed());
-        let changes = preview.map(|preview| preview.changes).unwrap_or_default();
+        let changes = preview.map_or_default(|preview| preview.changes);
         applied.push(AppliedEntry { result, changes });
     }
     if applied.iter().any(|entry| entry.result.needs_barrier()) {

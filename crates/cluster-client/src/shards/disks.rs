@@ -229,7 +229,7 @@ impl ShardClient {
             route.ok_or_else(|| AddDiskError::Refused("the node has no valid address".into()))?;
         let mut request = Request::new(AddDiskRequest {
             path: path.to_owned(),
-            replaces: replaces.map(super::id_bytes).unwrap_or_default(),
+            replaces: replaces.map_or_default(super::id_bytes),
         });
         request.set_timeout(ADD_TIMEOUT);
         Ok((DisksClient::with_interceptor(channel, caller), request))

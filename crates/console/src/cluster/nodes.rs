@@ -188,7 +188,7 @@ pub(super) async fn disk(context: &Context) -> Result<Response, PageError> {
     let disk = id.and_then(|id| status.disk(id));
     let disk = disk.ok_or_else(|| PageError::not_found(text::nodes::no_such_disk()))?;
     // The state of the scrub needs a leader of the root group. The rest of the page does not.
-    let scrubs = scrubs.map(|scrubs| scrubs.disks).unwrap_or_default();
+    let scrubs = scrubs.map_or_default(|scrubs| scrubs.disks);
     let is_draining = is_draining(disk);
     let has_others = status.disks.len() > 1;
     let mut nodes = status.nodes.iter();

@@ -147,7 +147,7 @@ async fn render(
     };
     let page = StartPage {
         context,
-        sealed_secret: secrets(context).map(seal).unwrap_or_default(),
+        sealed_secret: secrets(context).map_or_default(seal),
         plan,
     };
     Layout::new(MenuItem::Imports, words::start_title())

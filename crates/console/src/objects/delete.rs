@@ -172,10 +172,7 @@ impl<'a> Deletion<'a> {
 
     async fn describe(&self, item: &Item) -> Result<String, PageError> {
         let Some(listing) = item.contents(&self.folder.bucket) else {
-            return Ok(item
-                .version()
-                .map(text::versions::named)
-                .unwrap_or_default());
+            return Ok(item.version().map_or_default(text::versions::named));
         };
         let page = listing::page(self.context, &listing, &Cursor::default(), ENTRIES_MAX).await?;
         let size = format::size(

@@ -63,8 +63,7 @@ impl<'a> LockCard<'a> {
     /// Returns the last day of the retention in UTC, as the value of a date field.
     fn last_day(&self) -> String {
         self.until
-            .map(|until| format!("{:.10}", format_iso8601(until)))
-            .unwrap_or_default()
+            .map_or_default(|until| format!("{:.10}", format_iso8601(until)))
     }
 }
 

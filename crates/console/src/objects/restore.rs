@@ -27,8 +27,7 @@ impl Rewrite {
         let query = source
             .version
             .as_ref()
-            .map(|id| format!("?versionId={id}"))
-            .unwrap_or_default();
+            .map_or_default(|id| format!("?versionId={id}"));
         let target = source.at(None);
         let storage = Storage {
             has_bucket_key: None,

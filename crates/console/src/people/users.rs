@@ -50,7 +50,7 @@ pub(super) async fn stored_arn(context: &Context, name: &str) -> Result<String, 
     let directory = context.services().identities.current().await?;
     let account = context.identity()?.account().as_str();
     let stored = directory.find::<cairn_identity::User>(account, name);
-    Ok(stored.map(|user| directory.arn(user)).unwrap_or_default())
+    Ok(stored.map_or_default(|user| directory.arn(user)))
 }
 
 pub(super) fn kind_text(user: &User) -> String {

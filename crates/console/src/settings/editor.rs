@@ -42,9 +42,7 @@ impl<'a> Editor<'a> {
         let rule = section
             .rule(&stored.document, context.query("rule"))
             .filter(|_| may_change);
-        let mut rows = rule
-            .map(|(_, rule)| section.form.fill(rule))
-            .unwrap_or_default();
+        let mut rows = rule.map_or_default(|(_, rule)| section.form.fill(rule));
         if step == "form" {
             for filled in rows.iter_mut().flatten() {
                 filled.values = context

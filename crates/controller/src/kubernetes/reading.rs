@@ -125,9 +125,7 @@ impl ApiServer {
         }
         let mut body = Objects::new(response.into_body(), 0, REQUEST_TIMEOUT);
         let details: Option<Value> = body.next().await.unwrap_or_default();
-        let text = details
-            .map(|details| details.to_string())
-            .unwrap_or_default();
+        let text = details.map_or_default(|details| details.to_string());
         Err(refusal(status, text.as_bytes()))
     }
 }

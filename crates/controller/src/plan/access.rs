@@ -124,9 +124,7 @@ impl Plan<'_> {
     fn keys(&self, resource: &Resource<Access>, spec: &Access) -> (Login, Option<Problem>) {
         let metadata = &resource.metadata;
         let held = self.principal(&self.names.user(metadata));
-        let mut kept = held
-            .map(|held| self.valid_keys(held, resource))
-            .unwrap_or_default();
+        let mut kept = held.map_or_default(|held| self.valid_keys(held, resource));
         let wanted = self.names.key(metadata, spec.key_generation);
         kept.retain(|id| *id != wanted);
         if kept.len() < KEYS_MAX {

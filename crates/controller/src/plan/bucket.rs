@@ -17,7 +17,7 @@ impl Plan<'_> {
     pub(crate) fn owner(&self, namespace: &str) -> Owner {
         let id = self.names.owner(namespace);
         let held = self.inventory.owners.iter().find(|owner| owner.id == id);
-        let mut quota = held.map(|owner| owner.quota).unwrap_or_default();
+        let mut quota = held.map_or_default(|owner| owner.quota);
         if let Some(rule) = self.options.rule(namespace) {
             quota.bytes = rule.quota_bytes;
             if let Some(limit) = rule.objects {

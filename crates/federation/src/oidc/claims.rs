@@ -40,7 +40,7 @@ impl WebIdentity {
         mut claims: Map<String, Value>,
         accepted: Option<&[String]>,
     ) -> Result<Self, TokenError> {
-        let values_of = |name| claims.get(name).map(values).unwrap_or_default();
+        let values_of = |name| claims.get(name).map_or_default(values);
         let original = values_of("aud");
         let mut audiences = original.clone();
         audiences.extend(

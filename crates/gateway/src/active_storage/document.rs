@@ -42,9 +42,9 @@ impl Document {
         let reduction = Reduction::new(ReductionSpec {
             operation,
             data_type: fields.dtype,
-            byte_order: fields.byte_order.map(Into::into).unwrap_or_default(),
+            byte_order: fields.byte_order.map_or_default(Into::into),
             shape: fields.shape,
-            order: fields.order.map(Into::into).unwrap_or_default(),
+            order: fields.order.map_or_default(Into::into),
             selection: selection.map(|slices| slices.into_iter().map(Into::into).collect()),
             axes: fields.axis.map(|axes| axes.0),
             missing: fields.missing.map(Into::into),

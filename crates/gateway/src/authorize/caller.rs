@@ -231,7 +231,7 @@ impl RequestCaller {
                 .map_or("", Identity::user_id)
                 .to_owned(),
             source_ip: self.client,
-            request_id: id.map(|id| id.to_string()).unwrap_or_default(),
+            request_id: id.map_or_default(|id| id.to_string()),
             host_id: HOST_ID.to_owned(),
             created_by: match operation {
                 Some(Operation::PostObject) => Some(ChangeKind::Post),

@@ -49,7 +49,7 @@ pub(super) async fn status(
         .batch(current.bucket.group_of(""), &id, 0)
         .await?;
     let consumer = batch.map(|batch| batch.consumer);
-    let progress = consumer.as_ref().map(Progress::of).unwrap_or_default();
+    let progress = consumer.as_ref().map_or_default(Progress::of);
     let error = consumer.and_then(|consumer| Some(consumer.progress.failure?.message));
     let mut status = ImportStatus::new(bucket.to_string(), job, progress, error);
     if status.current.is_some() {

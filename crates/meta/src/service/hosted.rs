@@ -34,7 +34,7 @@ impl Node {
     /// Returns the view of the service of this kind, which is empty if the process has none.
     pub(super) fn hosted_view(&self, kind: HostedKind) -> Bytes {
         let service = self.hosted(kind);
-        service.map(|one| one.view()).unwrap_or_default()
+        service.map_or_default(|one| one.view())
     }
 }
 

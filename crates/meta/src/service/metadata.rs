@@ -286,9 +286,7 @@ impl Meta for MetadataService {
         let backup = self.node.backup().map(|backup| backup.status(&self.node));
         Ok(Response::new(meta::StatusResponse {
             node: self.node.id().get(),
-            cluster: cluster
-                .map(|cluster| cairn_rpc::bytes::from_u128(cluster.get()))
-                .unwrap_or_default(),
+            cluster: cluster.map_or_default(|cluster| cairn_rpc::bytes::from_u128(cluster.get())),
             groups: statuses,
             disk: Some(self.node.space().status()),
             backup: backup
@@ -315,8 +313,7 @@ impl Meta for MetadataService {
         Ok(Response::new(meta::IdentifyResponse {
             node: self.node.id().get(),
             cluster: cluster
-                .map(|cluster| cairn_rpc::bytes::from_u128(cluster.id.get()))
-                .unwrap_or_default(),
+                .map_or_default(|cluster| cairn_rpc::bytes::from_u128(cluster.id.get())),
             is_initialized,
             restored_ms: restored.and_then(Result::ok).unwrap_or(0),
             apply_version: cairn_catalog::APPLY_VERSION,

@@ -73,11 +73,7 @@ pub(super) fn of_standalone(
 }
 
 fn of_session(session: &Session, convention: Convention) -> Context {
-    let mut keys = session
-        .web
-        .as_ref()
-        .map(WebIdentity::keys)
-        .unwrap_or_default();
+    let mut keys = session.web.as_ref().map_or_default(WebIdentity::keys);
     keys.add("aws:TokenIssueTime", Value::Time(session.issued));
     keys.add("aws:MultiFactorAuthPresent", Value::Flag(false));
     if let Some(source) = &session.source_identity {

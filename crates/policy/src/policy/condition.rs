@@ -363,7 +363,7 @@ fn matches_text(
         let tag = pattern
             .sole_variable()
             .filter(|key| key.starts_with("aws:principaltag/"));
-        let values = tag.map(|key| context.values(key)).unwrap_or_default();
+        let values = tag.map_or_default(|key| context.values(key));
         context.charge(values.len())
             && values
                 .iter()

@@ -90,7 +90,7 @@ impl Policy {
 /// Returns the [mistakes](Policy::mistakes) of a document; none if the document is malformed.
 pub fn mistakes_in(document: &[u8], attachment: Attachment<'_>) -> Vec<Mistake> {
     let parsed = Policy::parse(document, attachment);
-    parsed.map(|policy| policy.mistakes()).unwrap_or_default()
+    parsed.map_or_default(|policy| policy.mistakes())
 }
 
 /// Returns the action that a misspelt name probably means.

@@ -40,8 +40,8 @@ fn keep_denials(
     required: Option<BucketPolicy>,
     current: Option<&BucketPolicy>,
 ) -> Result<Option<SettingChange>, Conflict> {
-    let stored = current.map(json).unwrap_or_default();
-    let allowing = required.as_ref().map(json).unwrap_or_default();
+    let stored = current.map_or_default(json);
+    let allowing = required.as_ref().map_or_default(json);
     let Some(merged) = with_denials_of(&allowing, &stored) else {
         return Ok(Some(SettingChange::Policy(required)));
     };

@@ -138,10 +138,7 @@ impl Comparison<'_> {
 fn other_header(object: &ObjectVersion, found: &HeaderMap) -> Option<String> {
     let expected = headers::stored(&object.headers);
     let changed = expected.iter().find(|(name, value)| {
-        let found = found
-            .get(name)
-            .map(http::HeaderValue::as_bytes)
-            .unwrap_or_default();
+        let found = found.get(name).map_or_default(http::HeaderValue::as_bytes);
         let encodings = [HeaderEncoding::EncodedWord, HeaderEncoding::Latin1];
         let decoded = std::str::from_utf8(found)
             .ok()

@@ -126,11 +126,11 @@ fn open(path: &Path) -> io::Result<File> {
         // The umask of a server excludes the group. A file system without modes is no reason to lose records.
         let _ = file.set_permissions(Permissions::from_mode(FILE_MODE));
     }
-    let mut last = [b'\n'];
+    let mut last = *b"\n";
     if let Some(offset) = file.metadata()?.len().checked_sub(1) {
         file.read_at(&mut last, offset)?;
     }
-    if last != [b'\n'] {
+    if last != *b"\n" {
         file.write_all(b"\n")?;
     }
     Ok(file)

@@ -158,8 +158,7 @@ mod tests {
             };
             let resolved = spec.resolve(len);
             let bytes: Vec<u64> = resolved
-                .map(|range| (range.start..range.start + range.len).collect())
-                .unwrap_or_default();
+                .map_or_default(|range| (range.start..range.start + range.len).collect());
             assert_eq!(bytes, brute_force(spec, len));
         }
     }

@@ -118,7 +118,7 @@ impl ListObjectsV2Output<'_> {
         xml.value("MaxKeys", &input.limit);
         write_list_parameters(&mut xml, &input.delimiter, input.encoding);
         xml.value("IsTruncated", &self.next.is_some());
-        let owners = Some(&self.owners).filter(|_| input.includes_owner);
+        let owners = input.includes_owner.then_some(&self.owners);
         for (at, object) in self.objects.iter().enumerate() {
             let restore = self.restores.get(at).copied().flatten();
             write_object(&mut xml, object, restore, input.encoding, owners);
@@ -158,7 +158,7 @@ impl ListUploadsOutput<'_> {
 }
 
 fn upload_text(upload: Option<UploadId>) -> String {
-    upload.map(|upload| upload.to_string()).unwrap_or_default()
+    upload.map_or_default(|upload| upload.to_string())
 }
 
 /// Writes `Delimiter` and `EncodingType`.

@@ -412,9 +412,8 @@ fn deletion_responses_report_versions_and_delete_markers() {
             marker.then_some("true"),
             "{outcome:?}"
         );
-        let version_element = version
-            .map(|version| format!("<VersionId>{version}</VersionId>"))
-            .unwrap_or_default();
+        let version_element =
+            version.map_or_default(|version| format!("<VersionId>{version}</VersionId>"));
         let marker_element = reported.filter(|_| marker).map_or(String::new(), |version| {
             format!(
                 "<DeleteMarker>true</DeleteMarker><DeleteMarkerVersionId>{version}</DeleteMarkerVersionId>"

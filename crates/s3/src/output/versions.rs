@@ -137,9 +137,7 @@ fn reported_version(named: Option<NamedVersion>, object: &ObjectVersion) -> Opti
 }
 
 fn version_text(version: Option<NamedVersion>) -> String {
-    version
-        .map(|version| version.to_string())
-        .unwrap_or_default()
+    version.map_or_default(|version| version.to_string())
 }
 
 fn write_version(

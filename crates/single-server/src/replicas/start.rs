@@ -165,9 +165,7 @@ impl Replicas {
         has_disks: bool,
         missing: Option<&str>,
     ) -> Result<()> {
-        let missing = missing
-            .map(|missing| format!(" {missing}"))
-            .unwrap_or_default();
+        let missing = missing.map_or_default(|missing| format!(" {missing}"));
         for replica in &self.running {
             replica.meta.join(self.identity()).await?;
         }

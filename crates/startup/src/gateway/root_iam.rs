@@ -49,7 +49,7 @@ impl IamHandler for RootIam {
                 .elements()
                 .iter()
                 .find(|part| part.name().ends_with("Result"));
-            Ok(result.map(members).unwrap_or_default())
+            Ok(result.map_or_default(members))
         })
     }
 }

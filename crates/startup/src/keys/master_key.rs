@@ -152,7 +152,7 @@ impl Secrets {
     /// # Errors
     /// When a file cannot be written.
     pub fn store_master_key(&self) -> Result<()> {
-        let keys = self.ring().map(KeyRing::keys).unwrap_or_default();
+        let keys = self.ring().map_or_default(KeyRing::keys);
         let Some(key) = keys.first() else {
             return Ok(());
         };

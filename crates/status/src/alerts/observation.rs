@@ -206,7 +206,7 @@ fn describe(status: &ClusterStatus, finding: &Finding, key: String, now: Timesta
     let mut consequence = advice.consequence;
     let degree = if class.measures_redundancy() {
         let spare = spare_disks(status);
-        consequence.push_str(&spare.map(describe_spare).unwrap_or_default());
+        consequence.push_str(&spare.map_or_default(describe_spare));
         spare.map(|spare| u8::MAX - u8::try_from(spare).unwrap_or(u8::MAX))
     } else if finding.kind == FindingKind::DiskNearlyFull {
         fullness(status, &finding.subject)

@@ -56,7 +56,7 @@ impl Disks for DisksService {
             .await;
         let held = held.map_err(|error| Status::failed_precondition(error_chain(&error)))?;
         Ok(Response::new(CheckDiskResponse {
-            disk: held.map(|disk| from_u128(disk.get())).unwrap_or_default(),
+            disk: held.map_or_default(|disk| from_u128(disk.get())),
         }))
     }
 }

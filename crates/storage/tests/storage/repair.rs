@@ -292,9 +292,8 @@ async fn damage_in_different_stripes_of_more_than_m_shards_heals() {
     let cluster = Cluster::start();
     let coded = Coded::new(blob(1), "4+2", 4);
     cluster.store(&coded, &[5]).await;
-    for shard in 0..3 {
-        let stripe = u32::try_from(shard).unwrap();
-        cluster.damage(&coded.shards[shard], stripe).await;
+    for (stripe, shard) in (0..3).zip(&coded.shards) {
+        cluster.damage(shard, stripe).await;
     }
     let damaged = cluster.client.list_damaged(cluster.disk(1)).await;
     assert_eq!(damaged, Ok(vec![(blob(1), 1)]));

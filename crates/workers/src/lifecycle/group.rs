@@ -93,8 +93,7 @@ impl<'a> GroupWorker<'a> {
     /// Returns the date that the group would give to a new object.
     pub(super) fn expected_date(&self) -> Timestamp {
         let step = self.status.lock().step;
-        self.now()
-            .max(step.map(|step| step.system_time).unwrap_or_default())
+        self.now().max(step.map_or_default(|step| step.system_time))
     }
 
     fn expected_after(&self, status: &GroupStatus) -> Timestamp {

@@ -113,7 +113,7 @@ impl Queue {
     pub(super) fn finish_sweep(&self, group: PlacementGroupId, is_complete: bool, now: Duration) {
         if let Some(work) = self.groups.lock().get_mut(&group) {
             let job = work.running.take().filter(|_| is_complete);
-            work.swept = job.map(|job| job.targets).unwrap_or_default();
+            work.swept = job.map_or_default(|job| job.targets);
             work.due = Some(now);
         }
     }

@@ -278,7 +278,7 @@ async fn forget_given_up(
         return Ok(());
     }
     GivenUp::change(meta, |record| {
-        record.blobs.retain(|id| !not_lost.contains(id))
+        record.blobs.retain(|id| !not_lost.contains(id));
     })
     .await
 }
@@ -322,7 +322,7 @@ async fn list(
     counts: &mut TierCounts,
 ) -> io::Result<()> {
     let before = range.start().checked_sub(1);
-    let after = before.map(|id| format!("{id:032x}")).unwrap_or_default();
+    let after = before.map_or_default(|id| format!("{id:032x}"));
     let mut objects = bucket.objects_after(&after);
     while let Some(object) = objects.try_next().await? {
         let name = ObjectSeries::stream_of(&object.key);

@@ -37,7 +37,7 @@ pub(crate) fn check(timeline: &Timeline<'_>, point: &PointContents) -> Result<()
         .with_context(|| format!("points: no metadata node has read the time of {number}"))?;
     let places = possible_places(timeline, &instant);
     let versions = point.versions.get(&timeline.bucket);
-    let versions = versions.map(Vec::as_slice).unwrap_or_default();
+    let versions = versions.map_or_default(Vec::as_slice);
     let matching: Vec<usize> = (0..)
         .zip(timeline.states())
         .filter(|(_, state)| {

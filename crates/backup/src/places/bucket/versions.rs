@@ -158,7 +158,7 @@ impl BucketStore {
     /// Returns the name and the current version of a file directly in one of the first folders, such as a mark.
     async fn find_current_version(&self) -> io::Result<Option<(String, String)>> {
         let top = self.bucket.versions("").try_next().await?;
-        let folders = top.map(|page| page.prefixes).unwrap_or_default();
+        let folders = top.map_or_default(|page| page.prefixes);
         for folder in folders.into_iter().take(SAMPLED_FOLDERS_MAX) {
             let page = self.bucket.versions(&folder).try_next().await?;
             let mut versions = page.unwrap_or_default().versions.into_iter();

@@ -71,7 +71,7 @@ impl Model {
             }
         }
         let but_last = parts.iter().rev().skip(1);
-        if let Some((&number, part)) = but_last.filter(|(_, part)| part.len < 5 << 20).last() {
+        if let Some((&number, part)) = but_last.filter(|(_, part)| part.len < 5 << 20).next_back() {
             let len = part.len;
             return Err(Refusal::PartTooSmall { number, len });
         }

@@ -212,12 +212,10 @@ pub(super) fn activity(status: &ImportStatus) -> String {
     };
     let total = status
         .total
-        .map(|total| format!(" of {}", amount(total)))
-        .unwrap_or_default();
+        .map_or_default(|total| format!(" of {}", amount(total)));
     let left = status
         .seconds_left
-        .map(|seconds| format!(", {} left", Seconds(seconds)))
-        .unwrap_or_default();
+        .map_or_default(|seconds| format!(", {} left", Seconds(seconds)));
     let Tally { versions, bytes } = status.rate;
     format!(
         "{name} at {}{total}, {versions} versions/s, {}/s{left}",

@@ -45,8 +45,7 @@ impl Directory {
         let entry = entries.pop().map(SearchEntry::construct);
         let sids = entry
             .as_ref()
-            .map(|entry| binary_values(entry, "tokenGroups"))
-            .unwrap_or_default();
+            .map_or_default(|entry| binary_values(entry, "tokenGroups"));
         // Every user has a primary group.
         if sids.is_empty() {
             return Err(io::Error::other(

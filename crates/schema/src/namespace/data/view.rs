@@ -80,7 +80,7 @@ impl From<&DataView> for proto::DataView {
             }),
             DataView::UnreferencedBlobs(blobs) => Kind::UnheldBlobs(blobs.as_slice().into()),
             DataView::BlobDigest(view) => {
-                Kind::BlobDigest(view.as_ref().map(Into::into).unwrap_or_default())
+                Kind::BlobDigest(view.as_ref().map_or_default(Into::into))
             }
             DataView::AllCounters { buckets, next } => Kind::AllCounters(proto::AllCounters {
                 buckets: buckets.iter().map(|(bucket, _)| bucket.get()).collect(),

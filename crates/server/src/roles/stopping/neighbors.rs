@@ -186,7 +186,7 @@ impl Neighbors {
             return Vec::new();
         };
         let own = client.node_status(self.me).await;
-        let goals = own.map(|status| status.replicas).unwrap_or_default();
+        let goals = own.map_or_default(|status| status.replicas);
         tokio::time::sleep(CATCH_UP_GRACE).await;
         let goals = goals.as_slice();
         let checks = self.registrations().into_iter().map(|voter| async move {

@@ -52,14 +52,14 @@ impl Work {
 
     /// Keeps new work away until the future is dropped.
     pub(super) async fn stay_drained(&self) -> Infallible {
-        let Self::Meta(meta) = self else {
-            return std::future::pending().await;
-        };
-        // The node still stands for election, because it may be the only voter that has the whole log.
-        loop {
-            tokio::time::sleep(HAND_OVER_INTERVAL).await;
-            meta.resign().await;
+        if let Self::Meta(meta) = self {
+            // The node still stands for election, because it may be the only voter that has the whole log.
+            loop {
+                tokio::time::sleep(HAND_OVER_INTERVAL).await;
+                meta.resign().await;
+            }
         }
+        std::future::pending().await
     }
 
     /// Takes work again.

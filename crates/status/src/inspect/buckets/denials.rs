@@ -133,7 +133,7 @@ impl DenialSearch {
             return;
         };
         let last = page.value.entries.last().filter(|_| page.value.truncated);
-        search.after = last.map(|entry| entry.name.to_string()).unwrap_or_default();
+        search.after = last.map_or_default(|entry| entry.name.to_string());
         let warned = search.warnings.values().map(|(entry, _)| Arc::clone(entry));
         let entries: BTreeMap<_, _> = warned
             .chain(page.value.entries.into_iter().map(Arc::new))

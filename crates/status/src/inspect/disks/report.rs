@@ -231,7 +231,7 @@ impl<'a> StorageReport<'a> {
             disk: id,
             node: node.to_owned(),
             path: summary.map_or_else(String::new, |summary| summary.path.clone()),
-            directory: directory.map(|one| one.path.clone()).unwrap_or_default(),
+            directory: directory.map_or_default(|one| one.path.clone()),
             state: state.into(),
             reason: reason.to_owned(),
             capacity_bytes: summary.map_or(disk.capacity_bytes, |summary| summary.capacity_bytes),
@@ -246,7 +246,7 @@ impl<'a> StorageReport<'a> {
             condition_reason: condition.reason,
             class: disk.class.clone(),
             sharing: summary.and_then(|summary| self.sharing(disk, &summary.path)),
-            recorded_path: site.map(|site| site.path.clone()).unwrap_or_default(),
+            recorded_path: site.map_or_default(|site| site.path.clone()),
             devices: devices.map(Into::into).collect(),
         };
         if state == ServiceState::OutOfService {

@@ -114,9 +114,7 @@ impl SelfChecks {
             .iter()
             .map(|file| quote(&file.to_string_lossy()))
             .collect();
-        let place = process
-            .map(|name| format!(" on the machine of {name}"))
-            .unwrap_or_default();
+        let place = process.map_or_default(|name| format!(" on the machine of {name}"));
         let cause = format!("other users may read a file with secret keys{place}");
         let command = format!("chmod o= {}", words.join(" "));
         let finding = FindingKind::KeyFileReadable.about(process.unwrap_or_default(), cause);

@@ -58,7 +58,7 @@ impl Target {
             .model
             .upload(&bucket, &key, &id)
             .map(|upload| upload.settings.encryption.customer_key());
-        let customer_key = needed.map(|key| key.or_mistake(draw)).unwrap_or_default();
+        let customer_key = needed.map_or_default(|key| key.or_mistake(draw));
         Self {
             bucket,
             key,
