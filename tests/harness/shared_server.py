@@ -10,6 +10,7 @@ os.environ.setdefault("BUILD_PROFILE", "quick")
 
 from dev_server import DevServer
 from paths import BUILT
+from pidfd import pidfd_open
 
 
 def serve(ready: int, nextest: int) -> None:
@@ -27,7 +28,7 @@ def serve(ready: int, nextest: int) -> None:
 
 
 def main() -> None:
-    nextest = os.pidfd_open(os.getppid())
+    nextest = pidfd_open(os.getppid())
     reader, writer = os.pipe()
     if os.fork() == 0:
         os.setsid()
