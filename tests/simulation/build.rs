@@ -3,7 +3,7 @@
 fn main() {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/world/libc.c");
     println!("cargo::rerun-if-changed={source}");
-    for argument in ["-fPIC", "-Wall", source] {
+    for argument in ["-std=gnu23", "-fPIC", "-Wall", source] {
         println!("cargo::rustc-link-arg-bins={argument}");
     }
 }

@@ -9,8 +9,8 @@
 
 int clock_gettime(clockid_t clock, struct timespec *time) {
     int result = (int)syscall(SYS_clock_gettime, clock, time);
-    const char *directory = clock == CLOCK_REALTIME ? getenv("FAST_CLOCK_SWITCH") : NULL;
-    if (result == 0 && directory != NULL) {
+    const char *directory = clock == CLOCK_REALTIME ? getenv("FAST_CLOCK_SWITCH") : nullptr;
+    if (result == 0 && directory != nullptr) {
         char path[PATH_MAX];
         snprintf(path, sizeof path, "%s/%d", directory, getpid());
         if (access(path, F_OK) == 0) {

@@ -106,7 +106,7 @@ pub(crate) fn compile_library(source: &str, directory: &Path) -> PathBuf {
         .join(source);
     let mut compiler = Command::new("cc");
     compiler
-        .args(["-shared", "-fPIC", "-o"])
+        .args(["-std=gnu23", "-shared", "-fPIC", "-o"])
         .args([&library, &source]);
     assert!(compiler.status().unwrap().success());
     library

@@ -6,7 +6,7 @@
 
 int fdatasync(int descriptor) {
     const char *path = getenv("SLOW_SYNC_SWITCH");
-    if (path != NULL && access(path, F_OK) == 0) {
+    if (path != nullptr && access(path, F_OK) == 0) {
         usleep(800 * 1000);
     }
     return (int)syscall(SYS_fdatasync, descriptor);

@@ -66,8 +66,9 @@ static void release_due(struct nfq_q_handle *queue) {
 
 int main(void) {
     struct nfq_handle *netlink = nfq_open();
-    struct nfq_q_handle *queue = netlink ? nfq_create_queue(netlink, 0, hold, NULL) : NULL;
-    if (queue == NULL || nfq_set_mode(queue, NFQNL_COPY_META, 0) < 0 || nfq_set_queue_maxlen(queue, PACKETS_MAX) < 0 ||
+    struct nfq_q_handle *queue = netlink ? nfq_create_queue(netlink, 0, hold, nullptr) : nullptr;
+    if (queue == nullptr || nfq_set_mode(queue, NFQNL_COPY_META, 0) < 0 ||
+        nfq_set_queue_maxlen(queue, PACKETS_MAX) < 0 ||
         nfq_set_queue_flags(queue, NFQA_CFG_F_GSO, NFQA_CFG_F_GSO) < 0) {
         err(1, "open NFQUEUE");
     }
@@ -77,7 +78,7 @@ int main(void) {
     for (;;) {
         int64_t wait = released < arrived ? packets[released % PACKETS_MAX].due - now() : SECOND;
         wait = wait < 0 ? 0 : wait;
-        ppoll(inputs, 2, &(struct timespec){wait / SECOND, wait % SECOND}, NULL);
+        ppoll(inputs, 2, &(struct timespec){wait / SECOND, wait % SECOND}, nullptr);
         if (inputs[0].revents) {
             receive(netlink);
         }

@@ -20,7 +20,7 @@ class Run:
     def compile(self, name: str, *flags: str) -> Path:
         """Compiles a C file of this folder, and returns the path of the result."""
         source, result = Path(__file__).with_name(f"{name}.c"), self.scratch / name
-        subprocess.run(["cc", "-O2", "-Wall", "-Wextra", "-o", result, source, *flags], check=True)
+        subprocess.run(["cc", "-std=gnu23", "-O2", "-Wall", "-Wextra", "-o", result, source, *flags], check=True)
         return result
 
     def start(self, starter: servers.Starter) -> contextlib.AbstractContextManager[servers.Server]:

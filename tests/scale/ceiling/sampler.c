@@ -18,7 +18,6 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -62,7 +61,7 @@ THREAD_LOCAL pthread_mutex_t *taken_mutexes[MUTEXES];
 
 int pthread_mutex_lock(pthread_mutex_t *mutex) {
     static int (*next)(pthread_mutex_t *);
-    if (next == NULL) {
+    if (next == nullptr) {
         next = dlsym(RTLD_NEXT, "pthread_mutex_lock");
     }
     taken_mutexes[(uintptr_t)mutex % MUTEXES] = mutex;
@@ -88,7 +87,7 @@ static void append(struct line *line, const char *format, ...) {
 // Copies memory that may have been unmapped.
 static bool peek(const void *address, void *copy, size_t len) {
     struct iovec from = {(void *)address, len}, to = {copy, len};
-    return address != NULL && process_vm_readv(getpid(), &to, 1, &from, 1, 0) == (ssize_t)len;
+    return address != nullptr && process_vm_readv(getpid(), &to, 1, &from, 1, 0) == (ssize_t)len;
 }
 
 static const void *address_of(struct variable variable) {
@@ -103,12 +102,12 @@ static void append_held_locks(struct line *line) {
         if (!peek(entry->lock, &state, sizeof state) || state == 0) {
             continue;
         }
-        if (!peek(entry->holder, &holder, sizeof holder) || holder != table || entry->name == NULL) {
+        if (!peek(entry->holder, &holder, sizeof holder) || holder != table || entry->name == nullptr) {
             continue;
         }
         char name[NAME_LEN_MAX + 1] = {0};
         memcpy(name, entry->name, entry->name_len < NAME_LEN_MAX ? entry->name_len : NAME_LEN_MAX);
-        if (strstr(name, "::rwlock::") == NULL || (state & WRITE_LOCKED) == WRITE_LOCKED) {
+        if (strstr(name, "::rwlock::") == nullptr || (state & WRITE_LOCKED) == WRITE_LOCKED) {
             append(line, "\t%lx %s", (uintptr_t)entry->lock, name);
         }
     }
@@ -164,17 +163,17 @@ static struct variable find_variable(const char *name) {
 
 __attribute__((constructor)) static void install(void) {
     const char *path = getenv("SAMPLER_OUTPUT");
-    if (path == NULL) {
+    if (path == nullptr) {
         return;
     }
     output = open(path, O_WRONLY | O_APPEND | O_CLOEXEC);
-    dl_iterate_phdr(note_executable, NULL);
+    dl_iterate_phdr(note_executable, nullptr);
     context = find_variable("SAMPLER_CONTEXT");
     taken_locks = find_variable("SAMPLER_LOCKS");
     // The first call loads the unwinder, which a signal handler must not do.
     void *frame;
     backtrace(&frame, 1);
-    sigaction(SIGPROF, &(struct sigaction){.sa_handler = take_sample, .sa_flags = SA_RESTART}, NULL);
+    sigaction(SIGPROF, &(struct sigaction){.sa_handler = take_sample, .sa_flags = SA_RESTART}, nullptr);
 }
 
 // Called by the measuring process: sends SIGPROF to a thread after each `period` nanoseconds of its CPU time, until the

@@ -12,7 +12,6 @@
 #include <linux/seccomp.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -91,7 +90,7 @@ static void serve(int listener, int64_t duration, int counters) {
         wait = wait < 0 ? 0 : wait;
         struct pollfd input = {.fd = listener, .events = POLLIN};
         struct seccomp_notif call = {0};
-        if (ppoll(&input, 1, &(struct timespec){wait / SECOND, wait % SECOND}, NULL) <= 0 ||
+        if (ppoll(&input, 1, &(struct timespec){wait / SECOND, wait % SECOND}, nullptr) <= 0 ||
             ioctl(listener, SECCOMP_IOCTL_NOTIF_RECV, &call) < 0) {
             continue;
         }

@@ -25,7 +25,7 @@ fn start() -> Cluster {
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/endurance/faulty_sync.c");
         let mut compiler = Command::new("cc");
         compiler
-            .args(["-shared", "-fPIC", "-o"])
+            .args(["-std=gnu23", "-shared", "-fPIC", "-o"])
             .args([&library, &source]);
         assert!(compiler.status().unwrap().success());
         vec![("LD_PRELOAD".to_owned(), library.display().to_string())]

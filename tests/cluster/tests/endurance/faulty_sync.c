@@ -15,10 +15,10 @@ static int fault_of(int descriptor) {
     if (readlink(link, path, PATH_MAX) < 0) {
         return -1;
     }
-    for (char *slash = strrchr(path, '/'); slash != NULL; slash = strrchr(path, '/')) {
+    for (char *slash = strrchr(path, '/'); slash != nullptr; slash = strrchr(path, '/')) {
         strcpy(slash, "/fault");
         FILE *file = fopen(path, "r");
-        if (file != NULL) {
+        if (file != nullptr) {
             int fault = -1;
             int count = fscanf(file, "%d", &fault);
             fclose(file);

@@ -27,8 +27,8 @@ __attribute__((constructor)) static void read_seed(void) {
     system_clock_gettime = dlsym(RTLD_NEXT, "clock_gettime");
     system_clock_gettime(CLOCK_MONOTONIC, &start);
     seed = getenv("CAIRN_SIM_SEED");
-    is_simulation_thread = seed != NULL;
-    random_state = seed ? strtoull(seed, NULL, 10) : 0;
+    is_simulation_thread = seed != nullptr;
+    random_state = seed ? strtoull(seed, nullptr, 10) : 0;
 }
 
 // Seeds ids, keys, hash maps, `select!` and openraft's timeouts. The generator is SplitMix64.
