@@ -3,6 +3,7 @@
 None is installed as a system package, because that would start a service.
 """
 
+import hashlib
 import subprocess
 import tempfile
 from pathlib import Path
@@ -44,10 +45,11 @@ def exim_root() -> Path:
 
 
 def kafka_class_path() -> Path:
-    libraries = CACHE / "kafka"
+    project = Path(__file__).with_name("pom.xml")
+    libraries = CACHE / f"kafka-{hashlib.sha256(project.read_bytes()).hexdigest()[:12]}"
     if not libraries.exists():
         with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
-            command = ["mvn", "-q", "-B", "-f", Path(__file__).with_name("pom.xml"), "dependency:copy-dependencies"]
+            command = ["mvn", "-q", "-B", "-f", project, "dependency:copy-dependencies"]
             subprocess.run([*command, f"-DoutputDirectory={scratch}/jars"], check=True)
             Path(scratch, "jars").replace(libraries)
     return libraries / "*"

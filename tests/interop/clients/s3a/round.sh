@@ -5,7 +5,8 @@ export AWS_ACCESS_KEY_ID=$ACCESS_KEY AWS_SECRET_ACCESS_KEY=$SECRET_KEY AWS_DEFAU
 class_path=$PWD:$(cat "$1")
 root=s3a://$BUCKET
 fs() {
-    java -XX:TieredStopAtLevel=1 -cp "$class_path" org.apache.hadoop.fs.FsShell -D "hadoop.tmp.dir=$PWD/buffers" \
+    java -XX:TieredStopAtLevel=1 --enable-native-access=ALL-UNNAMED -cp "$class_path" \
+        org.apache.hadoop.fs.FsShell -D "hadoop.tmp.dir=$PWD/buffers" \
         -D "fs.s3a.endpoint=$ENDPOINT" -D "fs.s3a.endpoint.region=$REGION" -D fs.s3a.path.style.access=true \
         -D "fs.s3a.access.key=$ACCESS_KEY" -D "fs.s3a.secret.key=$SECRET_KEY" \
         -D fs.s3a.multipart.size=5M -D fs.s3a.multipart.threshold=5M "$@"

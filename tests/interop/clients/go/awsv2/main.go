@@ -82,7 +82,7 @@ func main() {
 	response := must(http.Get(signed.URL))
 	check(bytes.Equal(must(io.ReadAll(response.Body)), small), "presigned differs")
 
-	for number := 0; number < 25; number++ {
+	for number := range 25 {
 		key := fmt.Sprintf("many/%02d", number)
 		must(client.PutObject(ctx, &s3.PutObjectInput{Bucket: bucket, Key: &key, Body: bytes.NewReader(nil)}))
 	}
