@@ -6,9 +6,6 @@ import signal
 import sys
 from collections.abc import Callable, Generator, Iterable
 from multiprocessing.connection import Connection, wait
-from typing import TypeVar
-
-Result = TypeVar("Result")
 
 
 def leave(*_: object) -> None:
@@ -17,15 +14,13 @@ def leave(*_: object) -> None:
     sys.exit(1)
 
 
-def send_result(function: Callable[[int], Result], argument: int, sender: Connection) -> None:
+def send_result[Result](function: Callable[[int], Result], argument: int, sender: Connection) -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, leave)
     sender.send(function(argument))
 
 
-def in_parallel(
-    function: Callable[[int], Result], arguments: Iterable[int], jobs: int
-) -> Generator[Result, None, None]:
+def in_parallel[Result](function: Callable[[int], Result], arguments: Iterable[int], jobs: int) -> Generator[Result]:
     """Yields the results as they come, each from a new process. Closing the generator ends the other processes."""
     context = multiprocessing.get_context("fork")
     remaining = iter(arguments)

@@ -1,7 +1,5 @@
 """Runs `cairn recover`, and cashes what it has claimed."""
 
-from __future__ import annotations
-
 import json
 import math
 from pathlib import Path

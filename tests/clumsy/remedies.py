@@ -1,7 +1,5 @@
 """The operator's responses to a refused start and to the findings of the status, as the manual gives them."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Callable

@@ -1,6 +1,5 @@
 """The operator of a single server whose steps are spread over a year, with a retention and a small destination."""
 
-import ctypes
 import json
 import os
 import random
@@ -23,7 +22,6 @@ YEAR_DAYS = 365
 BACKUPS_PER_STEP = 3
 DESTINATION_BYTES = 1 << 30
 DUMP_BYTES = 2_000_000
-CLONE_NEWNS, CLONE_NEWUSER = 0x20000, 0x10000000
 
 
 class YearOwner(Owner):
@@ -157,8 +155,7 @@ class YearOwner(Owner):
 def enter_own_namespaces() -> None:
     """Does for this process what `unshare --map-root-user --mount` does for a command."""
     maps = {"setgroups": "deny", "uid_map": f"0 {os.geteuid()} 1", "gid_map": f"0 {os.getegid()} 1"}
-    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWUSER | CLONE_NEWNS):
-        raise OSError(ctypes.get_errno(), "cannot create a mount namespace")
+    os.unshare(os.CLONE_NEWUSER | os.CLONE_NEWNS)
     for name, content in maps.items():
         with open(f"/proc/self/{name}", "w") as file:
             file.write(content)

@@ -168,7 +168,7 @@ def compare_carrier(visit: Visit, door: Door, plain: Callable[[Entry], bool]) ->
     SEEN[door.name].update(expected.values())
     try:
         holder = visit.signed_with(door.carry(visit))
-    except (Refused, AssertionError):
+    except Refused, AssertionError:
         # To refuse a policy without statements is as safe as to store it.
         if visit.statements:
             raise

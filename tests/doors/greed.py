@@ -75,7 +75,7 @@ def check_costly_policy(store: Store) -> Iterator[str]:
         if door.hoard == STORED_ONCE:
             try:
                 keys = door.carry(visit)
-            except (Refused, AssertionError):
+            except Refused, AssertionError:
                 continue
             if passes(visit.store.client(keys).action("sts:GetCallerIdentity").send):
                 yield f"{door.name} accepts the policy"

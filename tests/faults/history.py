@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from typing import Self, TypeVar
+from typing import Self
 
 from linearizability import ABSENT, UNKNOWN, Timeline
 from s3 import KIB, MIB, Gateway, Response, body, number_of
@@ -20,11 +20,10 @@ KEYS_PER_CLIENT = 16
 KEPT_SHARE = 0.1
 THREADS = 4
 
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 
-
-def in_parallel(work: Callable[[Item], Result], items: Iterable[Item], threads: int = THREADS) -> list[Result]:
+def in_parallel[Item, Result](
+    work: Callable[[Item], Result], items: Iterable[Item], threads: int = THREADS
+) -> list[Result]:
     with ThreadPoolExecutor(threads) as pool:
         return list(pool.map(work, items))
 

@@ -108,7 +108,7 @@ class Keycloak:
         data = json.dumps(body).encode() if body else None
         return fetch(f"{self.url}/admin/realms{path}", method=method, data=data, headers=headers)
 
-    def create_realm(self, name: str, tags: dict[str, list[str]] | None = None) -> "Realm":
+    def create_realm(self, name: str, tags: dict[str, list[str]] | None = None) -> Realm:
         """Creates or replaces a realm. The tokens of its users have their groups, and `tags` as session tags."""
         if any(realm["realm"] == name for realm in self.admin("GET", "")):
             self.admin("DELETE", f"/{name}")

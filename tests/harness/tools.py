@@ -1,4 +1,4 @@
-"""Installs programs that the tests need under $CAIRN_CACHE, from conda-forge or from Debian packages.
+"""Installs programs that the tests need under $CAIRN_CACHE, from conda-forge, PyPI or Debian packages.
 
 As a program, `tools.py NAME` prints the path of the program NAME in the conda-forge package of the same name.
 """
@@ -11,6 +11,9 @@ import tempfile
 from pathlib import Path
 
 from paths import CACHE
+
+# For public test suites whose packages do not run on a current Python.
+DEBIAN_PYTHON = "/usr/bin/python3"
 
 
 class MissingProgram(Exception):
@@ -56,6 +59,30 @@ def conda(*packages: str) -> Path:
             raise MissingProgram(f"cannot install {names} from conda-forge:\n{result.stderr}")
         (prefix / "installed").touch()
         return prefix
+
+
+def venv(directory: Path, packages: list[str], python: str = sys.executable, constraints: Path | None = None) -> Path:
+    """Returns the Python of a virtual environment with packages of PyPI.
+
+    Creates the environment again if it was made by another Python, or for other packages or constraints.
+    """
+    program, installed = directory / "bin/python", directory / "installed"
+    version = subprocess.check_output([python, "-VV"], text=True)
+    wanted = f"{version}{packages}\n{constraints.read_text() if constraints else ''}"
+    if installed.exists() and installed.read_text() == wanted:
+        return program
+    names = " ".join(packages)
+    print(f"installing {names}", file=sys.stderr, flush=True)
+    options = ["--quiet", "--constraint", constraints] if constraints else ["--quiet"]
+    for command in (
+        [python, "-m", "venv", "--clear", directory],
+        [program, "-m", "pip", "install", *options, *packages],
+    ):
+        result = subprocess.run(command, capture_output=True, text=True, check=False)
+        if result.returncode != 0:
+            raise MissingProgram(f"cannot install {names} from PyPI:\n{result.stdout}{result.stderr}")
+    installed.write_text(wanted)
+    return program
 
 
 def helm() -> Path:

@@ -95,7 +95,7 @@ class Client:
             response = connection.getresponse()
             fields = {name.lower(): text.encode("latin-1").decode() for name, text in response.getheaders()}
             return Response(f"{method} {self.url}{target}", response.status, fields, response.read())
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             connection.close()
             raise
 

@@ -41,7 +41,7 @@ def counters(server: Server) -> Counters:
         try:
             name = (thread / "comm").read_text().strip().rstrip("-:0123456789")
             wake_ups[thread.name, name] = field_sum(thread / "status", "voluntary_ctxt_switches")
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             continue  # The thread has just ended.
     return Counters(server.cpu_seconds(), process_sum(server, "io", "write_bytes"), wake_ups)
 

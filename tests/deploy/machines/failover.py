@@ -21,7 +21,7 @@ class Failover:
             for s3 in others:
                 try:
                     return getattr(s3, operation)(**arguments)
-                except (ConnectionError, HTTPClientError):
+                except ConnectionError, HTTPClientError:
                     continue
                 except ClientError as error:
                     if error.response["ResponseMetadata"]["HTTPHeaders"].get("x-cairn-reason") not in OWN_REASONS:

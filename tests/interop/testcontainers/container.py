@@ -47,7 +47,7 @@ class Image:
     binary: Path | None
 
     @staticmethod
-    def load(use_real_image: bool) -> "Image":
+    def load(use_real_image: bool) -> Image:
         if not use_real_image and not BINARY.exists():
             raise Failure(f"{BINARY} is missing: run `make build`, or set CAIRN_BIN")
         dockerfile = (REPOSITORY / "deploy" / "container" / "Dockerfile").read_text()

@@ -3,22 +3,14 @@
 import hashlib
 import shutil
 import subprocess
-import sys
-from collections.abc import Callable
 from pathlib import Path
 
 import paths
+import tools
 
 HERE = Path(__file__).resolve().parent
 CACHE = paths.CACHE / "testcontainers"
-DEBIAN_PACKAGES = {
-    "curl": "curl",
-    "go": "golang",
-    "ip": "iproute2",
-    "javac": "default-jdk-headless",
-    "mvn": "maven",
-    "npm": "npm",
-}
+DEBIAN_PACKAGES = {"curl": "curl", "ip": "iproute2"}
 
 
 class Failure(Exception):
@@ -42,41 +34,32 @@ def programs(*names: str) -> None:
         run(["apt-get", "install", "-y", "-qq", "--no-install-recommends", *packages])
 
 
-def cached_directory(kind: str, packages: list[str], install: Callable[[Path], None]) -> Path:
-    """Returns the directory for this list of packages. Calls `install` unless an earlier call has succeeded."""
+def directory_for(kind: str, packages: list[str]) -> Path:
     digest = hashlib.sha256(" ".join(packages).encode()).hexdigest()[:12]
-    directory = CACHE / f"{kind}-{digest}"
-    if not (directory / "installed").exists():
-        print(f"installing {' '.join(packages)}", flush=True)
-        directory.mkdir(parents=True, exist_ok=True)
-        install(directory)
-        (directory / "installed").touch()
-    return directory
+    return CACHE / f"{kind}-{digest}"
 
 
 def python_packages(packages: list[str]) -> Path:
     """Returns the `bin` directory of a virtual environment that has only these packages and their dependencies."""
-
-    def install(directory: Path) -> None:
-        run([sys.executable, "-m", "venv", directory])
-        run([directory / "bin" / "python", "-m", "pip", "install", "--quiet", *packages])
-
-    return cached_directory("python", packages, install) / "bin"
+    try:
+        return tools.venv(directory_for("python", packages), packages).parent
+    except tools.MissingProgram as error:
+        raise Failure(str(error)) from None
 
 
 def node_packages(arguments: list[str]) -> Path:
     """Returns the `node_modules` directory that `npm install` creates for these arguments."""
-
-    def install(directory: Path) -> None:
+    directory = directory_for("node", arguments)
+    if not (directory / "installed").exists():
+        print(f"installing {' '.join(arguments)}", flush=True)
+        directory.mkdir(parents=True, exist_ok=True)
         run(["npm", "install", "--prefix", directory, "--no-audit", "--no-fund", *arguments])
-
-    programs("npm")
-    return cached_directory("node", arguments, install) / "node_modules"
+        (directory / "installed").touch()
+    return directory / "node_modules"
 
 
 def maven_project(project: Path) -> str:
     """Downloads everything that `mvn test` needs for a project. Returns the option that selects the downloads."""
-    programs("javac", "mvn")
     repository = f"-Dmaven.repo.local={CACHE / 'maven'}"
     # Maven downloads its JUnit runner only when it is about to run tests. No test has this tag, so none runs yet.
     run(["mvn", "--quiet", "--batch-mode", repository, "-Dgroups=no-such-tag", "test"], cwd=project)
@@ -85,7 +68,6 @@ def maven_project(project: Path) -> str:
 
 def go_tests(module: Path) -> Path:
     """Compiles the tests of a Go module and returns the program that runs them."""
-    programs("go")
     program = CACHE / "go-tests"
     run(["go", "test", "-c", "-o", program], cwd=module)
     return program

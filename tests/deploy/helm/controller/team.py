@@ -80,11 +80,11 @@ class Team:
     def secret(self, name: str) -> dict[str, str]:
         return {key: base64.b64decode(value).decode() for key, value in self.get("Secret", name)["data"].items()}
 
-    def application(self, name: str) -> "Application":
+    def application(self, name: str) -> Application:
         """Waits until an access is ready, and returns an application that has its Secret."""
         return Application(self.secret(self.wait(ACCESS, name)["secretName"]))
 
-    def provide(self, name: str, **spec: Any) -> "Application":
+    def provide(self, name: str, **spec: Any) -> Application:
         """Creates a bucket with this specification, and an access of the same name for writing."""
         self.create(BUCKET, name, **spec)
         self.create(ACCESS, name, buckets=[{"name": name, "access": "write"}])
