@@ -208,6 +208,7 @@ model: setup $(BUILD_UNLESS_GIVEN) ## compare random calls through two gateways 
 	$(call RUN,cairn-model-tests) --steps $(STEPS) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 clients: setup $(BUILD_UNLESS_GIVEN) ## test common S3 clients, installed from their registries (ARGS=client names)
+	@.ci/setup clients
 	. .ci/environment; tests/interop/clients/run $(ARGS)
 
 active-storage: $(BUILD_UNLESS_GIVEN) ## run the public suite of the active-storage API (SUITE=its checkout ARGS=--help)
@@ -216,6 +217,7 @@ active-storage: $(BUILD_UNLESS_GIVEN) ## run the public suite of the active-stor
 	. .ci/environment; tests/interop/active-storage/run --suite $(SUITE) $(ARGS)
 
 testcontainers: $(BUILD_UNLESS_GIVEN) ## test the testcontainers libraries against a server process (ARGS=--help)
+	@.ci/setup clients
 	. .ci/environment; tests/interop/testcontainers/run $(ARGS)
 
 image: $(BUILD_UNLESS_GIVEN) ### build the container image: target/image/cairn.tar.gz
@@ -224,6 +226,7 @@ image: $(BUILD_UNLESS_GIVEN) ### build the container image: target/image/cairn.t
 
 image-test: image ## test the image, alone and with the testcontainers libraries
 	@.ci/setup package-test
+	@.ci/setup clients
 	$(AS_ROOT) tests/deploy/container/image.py
 	. .ci/environment; $(AS_ROOT) tests/interop/testcontainers/run --image $(ARGS)
 
