@@ -1,7 +1,5 @@
 """The operator's responses to damage: `cairn recover`, and the steps that its report asks for."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Callable
