@@ -70,8 +70,8 @@ impl Model {
                 _ => return Err(Refusal::InvalidPart { number }),
             }
         }
-        let but_last = parts.iter().rev().skip(1);
-        if let Some((&number, part)) = but_last.filter(|(_, part)| part.len < 5 << 20).next_back() {
+        let mut but_last = parts.iter().rev().skip(1);
+        if let Some((&number, part)) = but_last.rfind(|(_, part)| part.len < 5 << 20) {
             let len = part.len;
             return Err(Refusal::PartTooSmall { number, len });
         }
