@@ -101,7 +101,8 @@ impl RaftSettings {
             // Limits one write to the log to about 16 MiB: 256 entries with up to 64 KiB of inline data each.
             max_append_entries: Some(256),
             api_batch_capacity: Some(256),
-            // openraft reads all entries that wait to be applied into memory. This limits them to about 64 appends.
+            // After a start, openraft reads all entries that wait to be applied into memory. This limits them to 64
+            // advances of the commit position, each of which can hold a window of appends.
             state_machine_channel_size: Some(64),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_entries),
             // Disables openraft's own purging, because `housekeeping` purges the log based on its size in
