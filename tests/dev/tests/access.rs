@@ -164,12 +164,19 @@ fn withdrawal_by_mc_fails_while_another_statement_keeps_the_bucket_public() {
         team.send("ann", request.body(sent_back.to_owned()))
     };
     let mc = "mc.exe/RELEASE.2025-01-17T23-25-50Z";
+    // `set-json` can be repeated.
     put_by(mc).ok();
-    assert_error(
-        &put_by(mc),
-        "InvalidBucketState",
-        "another of its statements",
-    );
+    put_by(mc).ok();
+    let by_hand = sent_back.replace(r#","Sid":"""#, "");
+    team.send("ann", setting("PUT", "policy").body(by_hand))
+        .ok();
+    for _ in 0..2 {
+        assert_error(
+            &put_by(mc),
+            "InvalidBucketState",
+            "another of its statements",
+        );
+    }
     put_by("application/1.0").ok();
     assert!(team.readers().contains(&"anonymous"));
 }

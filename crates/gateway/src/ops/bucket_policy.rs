@@ -55,7 +55,7 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     }
     let request = context.request();
     let input = PutBucketPolicyInput::parse(&request)?;
-    let stored = BucketPolicy {
+    let mut stored = BucketPolicy {
         is_owner_locked_out: input.confirms_lock_out
             && request.dialect().allows_policies_to_lock_out_owner(),
         // A text that is too long for a `Document` gets the same error as a policy that exceeds the parser's
@@ -73,6 +73,15 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     engine.buckets().require_format(policy.min_format()).await?;
     let failure =
         withdrawal_failure(context, Some((&input.bucket, text.as_str(), &policy))).await?;
+    if failure == Some(GRANT_STAYS_PUBLIC) {
+        // Without the line break, a second `set none` would send the stored text, and pass for a repeated `set-json`.
+        text.push('\n');
+        if parse(context, &input.bucket, &text).is_ok()
+            && let Ok(document) = Document::new(Bytes::from(text))
+        {
+            stored.text = document;
+        }
+    }
     let index = bucket_settings::change(context, |rules| {
         let checked = rules.public_access.check_policy(&policy);
         checked.map_err(|_| ApiError::from(Code::AccessDenied))?;

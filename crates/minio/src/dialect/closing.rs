@@ -30,7 +30,8 @@ const OBJECT_ACTIONS: [&str; 5] = [
 /// prefix. Returns `false` if `sent` may also come from `set-json`, or from a permission other than `none`.
 #[must_use]
 pub fn leaves_public_grant(stored: &str, sent: &str, bucket: &BucketName) -> bool {
-    if !is_encoded_by_mc(sent) {
+    // A repeated `set-json` sends the stored text byte for byte.
+    if sent == stored || !is_encoded_by_mc(sent) {
         return false;
     }
     let before = public_grants(stored, bucket);
@@ -167,7 +168,8 @@ mod tests {
             (DOWNLOAD_A, false),
         ] {
             let policy = encoded(grants);
-            assert_eq!(fails(&policy, &policy), expected, "{grants}");
+            let stored = format!("{policy}\n");
+            assert_eq!(fails(&stored, &policy), expected, "{grants}");
         }
     }
 
@@ -193,8 +195,9 @@ mod tests {
         let extended = encoded(&format!("* data/*;{DOWNLOAD_A}"));
         assert!(!fails(&open, &extended));
         assert!(!fails(&encoded("GetObject data/a/*"), &open));
+        assert!(!fails(&open, &open));
         for file in [format!("{open}\n"), open.replace(r#","Sid":"""#, "")] {
-            assert!(!fails(&file, &file), "{file}");
+            assert!(!fails(&open, &file), "{file}");
         }
     }
 }
