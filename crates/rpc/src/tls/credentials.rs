@@ -1,5 +1,6 @@
 //! Certificate, key and trusted CAs of a process, checked against each other.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -210,10 +211,14 @@ impl From<rustls::Error> for CredentialsError {
 /// Counts the CAs that Cairn has made. An organization's own CA file may have several for other reasons.
 fn count_own_authorities(roots: &RootCertStore) -> usize {
     let name = AUTHORITY_NAME.as_bytes();
-    let anchors = roots.roots.iter();
-    anchors
-        .filter(|anchor| anchor.subject.windows(name.len()).any(|part| part == name))
-        .count()
+    // A joined file may have the same certificate twice.
+    let subjects: BTreeSet<&[u8]> = roots
+        .roots
+        .iter()
+        .map(|anchor| &*anchor.subject)
+        .filter(|subject| subject.windows(name.len()).any(|part| part == name))
+        .collect();
+    subjects.len()
 }
 
 fn id_of(ca: &[u8], certificate: &[u8]) -> u64 {
