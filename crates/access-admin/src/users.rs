@@ -129,9 +129,6 @@ impl Users {
                 return Err(ChangeError::refused("quota: set it after the creation"));
             }
             let account = spec.account(self.subject)?;
-            if requests_help(account.id.as_str()) {
-                return Err(ChangeError::Refused(format!("id: {HELP_NAME_RULE}")));
-            }
             let key_pair = self.key_pair(spec.access_key.as_deref(), spec.secret_key.as_deref())?;
             let directory = self.directory().await?;
             let identities = directory.accounts();
@@ -139,6 +136,9 @@ impl Users {
             let id = account.id.clone();
             if let Some(entry) = identities.account(&id) {
                 return Err(subject::exists(&entry.account));
+            }
+            if requests_help(id.as_str()) {
+                return Err(ChangeError::Refused(format!("id: {HELP_NAME_RULE}")));
             }
             check_free(&directory, &key_pair.id)?;
             if !spec.inherits
