@@ -48,6 +48,8 @@ impl Schedule {
                 Ok(false) => break,
                 Err(error) => {
                     tracing::debug!(%error, "failed to make room for a backup");
+                    // The points that an earlier backup has proposed may not make room for this one.
+                    self.points_for_room.lock().clear();
                     break;
                 }
             }
