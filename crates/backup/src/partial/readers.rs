@@ -180,6 +180,8 @@ async fn compare(
 
 #[cfg(test)]
 mod tests {
+    use cairn_types::settings::{Document, InitialSettings};
+
     use super::*;
 
     fn rule(prefix: &str) -> Configuration {
@@ -188,6 +190,18 @@ mod tests {
              <Bucket>arn:aws:s3:::partner</Bucket></Destination></Rule></ReplicationConfiguration>"
         );
         parse_replication(text.as_bytes()).unwrap()
+    }
+
+    #[test]
+    fn unparsable_replication_rules_do_not_count_as_none() {
+        let mut settings: BucketSettings = InitialSettings::default().into();
+        assert!(replication_of(&settings).is_some());
+        let text = "<ReplicationConfiguration><Rule>".to_owned();
+        let document = Document::new(text.into()).unwrap();
+        settings
+            .documents
+            .insert(DocumentKind::Replication, document);
+        assert!(replication_of(&settings).is_none());
     }
 
     #[test]

@@ -11,7 +11,7 @@ use cairn_dev_tests::xml;
 use super::{restore, successor, with_backup};
 use crate::census::run;
 use crate::fixture::{BUCKET, one_disk_server};
-use crate::serve::{has, start_with_objects, write};
+use crate::serve::{has, start_with_objects, wait_for_status, write};
 
 const BACKUPS: &str = "backups";
 
@@ -40,6 +40,23 @@ fn destroy(thief: &Caller) {
             put(&key.replace("/volumes/", "/damaged/"));
         }
     }
+}
+
+/// Deletes all versions of an older point that has no lock, and waits until the status reports that point alone.
+fn lose_unlocked_point(server: &Server, thief: &Caller, point: u64) {
+    run(server, "backup now --wait", 0);
+    let listing = thief.send(Request::new("GET", format!("/{BACKUPS}")).query("versions", ""));
+    let keys = xml::texts(&listing.ok().body, "Key");
+    for (key, id) in keys.iter().zip(xml::texts(&listing.body, "VersionId")) {
+        if key.ends_with(&format!("/points/{point}")) {
+            let delete = Request::key("DELETE", BACKUPS, key).query("versionId", id);
+            thief.send(delete).ok();
+        }
+    }
+    run(server, "backup now", 0);
+    wait_for_status(server, |status| {
+        status["full_backup"]["read_back"]["damaged_points"] == serde_json::json!([point])
+    });
 }
 
 #[test]
@@ -84,6 +101,8 @@ fn point_survives_all_that_the_key_of_the_backup_can_do() {
     let report = run(&server, "backup now --wait", 0);
     assert!(report["locked_until_ms"].is_null());
     assert!(report.to_string().contains("denied s3:PutObjectRetention"));
+    let unlocked = report["restorable_ms"].as_u64().unwrap();
+    lose_unlocked_point(&server, &root, unlocked);
     server.kill();
 
     let list = restore(&options, &["--list"], 0);
