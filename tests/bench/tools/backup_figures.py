@@ -41,6 +41,11 @@ MOSTLY_SMALL = {8 * KIB: 100_000, 128 * KIB: 1_000, MIB: 100}
 SMALL_AND_BLOBS = {4 * KIB: 150_000, 32 * KIB: 50_000}
 SENT_SHARE_MAX = 0.03
 MEMORY_RATIO_MAX = 1.3
+RESTORING_NODE = "the node that restores"
+# `WINDOW_LEN` of crates/backup/src/restore/job/transfer.rs, and the range of its `pipeline_count`.
+RESTORE_WINDOW_MIB = 32
+RESTORE_PIPELINES_MIN = 4
+RESTORE_PIPELINES_MAX = 32
 # The smallest caches that the metadata can have, which a tenth of the objects already fills.
 SMALL_CACHES = dataclasses.replace(CLUSTER, meta_nodes=1, settings={"meta.memory_bytes": 32 * MIB})
 SAMPLE_INTERVAL_SECONDS = 0.02
@@ -169,10 +174,19 @@ def peaks_of(source: Cluster, objects: list[Object]) -> dict[str, float]:
                 sampling(peaks, "`cairn restore`", lambda: process.pid),
             ):
                 assert process.wait() == 0, "`cairn restore` has failed"
-            with sampling(peaks, "the node that restores", lambda: store.process("meta-1")["pid"]):
+            with sampling(peaks, RESTORING_NODE, lambda: store.process("meta-1")["pid"]):
                 finish_restore(store, objects[0])
             check(store, objects)
     return peaks
+
+
+def restore_growth_max_mib() -> int:
+    """Returns the read-ahead of all pipelines of a restore, by which the node that restores may grow.
+
+    A ratio does not suit that node: the smaller store is back before its fixed buffers are all in use.
+    """
+    pipelines = min(max(len(os.sched_getaffinity(0)), RESTORE_PIPELINES_MIN), RESTORE_PIPELINES_MAX)
+    return pipelines * RESTORE_WINDOW_MIB
 
 
 def memory(options: Namespace) -> Lines:
@@ -186,5 +200,10 @@ def memory(options: Namespace) -> Lines:
         many = peaks_of(source, objects)
     for name, peak in few.items():
         figures = f"{peak:.0f} MiB with {tenth:,} objects, {many[name]:.0f} MiB with {len(objects):,}"
-        ratio = many[name] / peak
-        yield f"{name}: {figures}: {ratio:.2f} × (goal {MEMORY_RATIO_MAX})", ratio <= MEMORY_RATIO_MAX
+        if name == RESTORING_NODE:
+            growth = many[name] - peak
+            growth_max = restore_growth_max_mib()
+            yield f"{name}: {figures}: {growth:+.0f} MiB (goal {growth_max})", growth <= growth_max
+        else:
+            ratio = many[name] / peak
+            yield f"{name}: {figures}: {ratio:.2f} × (goal {MEMORY_RATIO_MAX})", ratio <= MEMORY_RATIO_MAX
