@@ -141,7 +141,7 @@ fn replace_disks(
             continue;
         }
         if !is_new_disk(path, &present, server.arguments) {
-            ask_for_disk(name, present.contains(&path), dialog);
+            request_disk(name, present.contains(&path), dialog);
         } else if dialog.propose(wording::replace_disk(path))? {
             server.create_directory(path)?;
             let old = disk.disk.to_string();
@@ -154,8 +154,8 @@ fn replace_disks(
     Ok(())
 }
 
-/// Asks for the disk of the directory `name`, which is not in service. One that is mounted may work after a restart.
-fn ask_for_disk(name: &str, is_mounted: bool, dialog: &mut Dialog<'_>) {
+/// Requests the disk of the directory `name`, which is not in service. One that is mounted may work after a restart.
+fn request_disk(name: &str, is_mounted: bool, dialog: &mut Dialog<'_>) {
     let needs = &mut dialog.report.needs;
     if is_mounted && !needs.contains(&Need::Restart) {
         needs.push(Need::Restart);

@@ -110,7 +110,7 @@ pub(super) fn obstacle(obstacle: Obstacle, facts: &Facts) -> String {
     format!("{}\n{advice}", findings(facts).join("\n"))
 }
 
-/// Returns what the description of an obstacle asks the operator to supply.
+/// Returns what the description of an obstacle requires the operator to supply.
 pub(super) fn needs(obstacle: Obstacle, facts: &Facts) -> Vec<Need> {
     match obstacle {
         Obstacle::LackingKey => vec![Need::MasterKey],

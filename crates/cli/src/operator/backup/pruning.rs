@@ -69,7 +69,7 @@ pub(super) fn prune(cli: &Cli, arguments: &PruneArguments) -> Result<ExitCode> {
 /// Deletes as many points beyond the present retention as the failed backup needs, after a preview on standard error.
 /// Returns whether there were any.
 ///
-/// Only a terminal is asked: scripts for earlier releases rely on a lower retention taking effect with their next backup.
+/// Only a terminal must confirm: scripts for earlier releases rely on a lower retention taking effect with their next backup.
 pub(super) fn make_room(cli: &Cli, timeout: Option<Duration>) -> Result<bool> {
     let wanted = PruneRequest {
         makes_room: true,
