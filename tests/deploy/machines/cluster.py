@@ -408,7 +408,7 @@ class Cluster(MachineTest):
         for machine in self.machines[3:]:
             if not machine.process:
                 machine.boot()
-        storage, metadata = guide.commands("Grow to twelve machines")
+        storage, metadata = guide.commands("Add machines")
         eleven = storage.replace("{4..12}", "{4..11}")
         self.stop_at(eleven, "cairn6: installing")
         self.assertNotIn("cairn4: installing", self.operate(eleven))

@@ -1,4 +1,15 @@
 # shellcheck shell=bash
-# Creates the place of the backup. Only the test's namespace has the mount.
+# Makes a backup before the page's mistakes, and one after them. Only the test's namespace has the mount.
 mount -t tmpfs tmpfs /mnt
 mkdir -p /mnt/backup/cairn
+cairn admin config set backup.destination=/mnt/backup/cairn
+cairn admin bucket create files
+echo May | aws --endpoint-url "$S3" s3 cp - s3://files/reports/may.txt
+echo June | aws --endpoint-url "$S3" s3 cp - s3://files/reports/june.txt
+echo good | aws --endpoint-url "$S3" s3 cp - s3://files/plan.txt
+cairn admin backup now --wait
+POINT=$(cairn admin backup browse --json | jq -er .point)
+export POINT
+aws --endpoint-url "$S3" s3 rm s3://files/reports/may.txt
+echo junk | aws --endpoint-url "$S3" s3 cp - s3://files/plan.txt
+cairn admin backup now --wait

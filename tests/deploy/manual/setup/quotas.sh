@@ -1,0 +1,4 @@
+# shellcheck shell=bash
+# Creates the bucket that gets a quota.
+cairn admin bucket create photos
+echo hello | aws --endpoint-url "$S3" s3 cp - s3://photos/hello.txt
