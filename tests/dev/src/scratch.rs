@@ -43,19 +43,16 @@ impl Scratch {
     }
 }
 
-/// Returns the directory in which cargo puts binaries. Test executables are in its subdirectory `deps`.
+/// Returns the directory in which Cargo puts binaries. Test executables are below it, in `build/PACKAGE/HASH/out`.
 ///
 /// # Panics
 /// If the path of this executable cannot be determined.
 pub fn binaries() -> PathBuf {
     let executable = std::env::current_exe().expect("path of this executable");
-    let directory = executable
-        .parent()
-        .expect("an executable is in a directory");
-    if directory.ends_with("deps") {
-        let parent = directory.parent().expect("deps is in a directory");
-        return parent.to_path_buf();
-    }
+    let build = executable.ancestors().nth(4);
+    let is_test = executable.with_file_name("").ends_with("out");
+    let inside = build.filter(|_| is_test).unwrap_or(&executable);
+    let directory = inside.parent().expect("an executable is in a directory");
     directory.to_path_buf()
 }
 

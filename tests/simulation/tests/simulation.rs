@@ -6,7 +6,8 @@ use std::process::Command;
 fn assert_passes(count: u32, arguments: &str) {
     // The shell of `.ci/rustc-wrapper` drops Cargo's variable with this path, because its name has a hyphen.
     let own_path = std::env::current_exe().expect("the test has a path");
-    let output = Command::new(own_path.with_file_name("../cairn-sim"))
+    // The test is in `build/PACKAGE/HASH/out`, and the program is beside `build`.
+    let output = Command::new(own_path.with_file_name("../../../../cairn-sim"))
         .args(["--jobs", "1", "--log", "off", "--seeds", &count.to_string()])
         .args(arguments.split(' '))
         .output()
