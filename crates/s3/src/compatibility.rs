@@ -12,8 +12,8 @@ use http::{HeaderMap, StatusCode};
 
 use crate::code::Code;
 use crate::dialect::{BucketRecreation, Dialect};
-use client::Client;
 pub use client::IMPORT_USER_AGENT;
+use client::{Client, LikenessToMc};
 
 /// Everything that selects between the behaviours of S3 servers for one request.
 ///
@@ -232,19 +232,19 @@ impl Compatibility {
 
     /// Whether the client gets a translated bucket policy in a form that `mc anonymous` can edit.
     pub const fn adapts_policy_to_mc(self) -> bool {
-        self.client.may_be_mc && self.has_minio_bucket()
+        !matches!(self.client.mc, LikenessToMc::None) && self.has_minio_bucket()
     }
 
     /// Whether the client gets an error if `mc anonymous` fails to withdraw a translated grant or a
     /// public ACL. A bucket keeps such grants when it is made an ordinary one.
     pub const fn reports_failed_withdrawals(self) -> bool {
-        self.client.may_be_mc
+        !matches!(self.client.mc, LikenessToMc::None)
     }
 
     /// Whether the client gets an error if `mc anonymous set none` leaves any other public grant. Other
     /// programs on MinIO's SDK for Go may send the same request to keep a bucket public.
     pub const fn reports_remaining_public_grants(self) -> bool {
-        self.client.has_version_of_mc
+        matches!(self.client.mc, LikenessToMc::SdkAndVersion)
     }
 
     /// Whether deleting a missing version succeeds if its id is another server's. In an imported

@@ -8,21 +8,37 @@ pub const IMPORT_USER_AGENT: &str = "cairn-import";
 /// Programs that a request's `User-Agent` names. Anybody can send any name, so a name must never
 /// grant a right.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "one header can name several programs"
-)]
 pub(super) struct Client {
     /// One of MinIO's SDKs, or a program that is built on one.
     pub(super) is_minio_sdk: bool,
-    /// Program that adds its name to that of MinIO's SDK for Go. `mc` adds the name of its file, which can be any.
-    pub(super) may_be_mc: bool,
-    /// Such a program with a version in the form of `mc`'s: `RELEASE` or `DEVELOPMENT`, and anything after it.
-    pub(super) has_version_of_mc: bool,
+    pub(super) mc: LikenessToMc,
     /// Mountpoint for Amazon S3.
     pub(super) is_mountpoint: bool,
     /// Import of a Cairn.
     pub(super) is_import: bool,
+}
+
+/// Degree to which a `User-Agent` resembles that of `mc`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum LikenessToMc {
+    #[default]
+    None,
+    /// Program that adds its name to that of MinIO's SDK for Go. `mc` adds the name of its file, which can be any.
+    Sdk,
+    /// Such a program with a version in the form of `mc`'s: `RELEASE` or `DEVELOPMENT`, and anything after it.
+    SdkAndVersion,
+}
+
+impl LikenessToMc {
+    fn of(user_agent: &HeaderValue) -> Self {
+        if !names_program_after_go_sdk(user_agent) {
+            Self::None
+        } else if ends_with_version_of_mc(user_agent) {
+            Self::SdkAndVersion
+        } else {
+            Self::Sdk
+        }
+    }
 }
 
 impl Client {
@@ -34,8 +50,7 @@ impl Client {
         let texts = || values.iter().map(text);
         Self {
             is_minio_sdk: first.as_bytes().starts_with(b"MinIO "),
-            may_be_mc: names_program_after_go_sdk(first),
-            has_version_of_mc: names_program_after_go_sdk(first) && ends_with_version_of_mc(first),
+            mc: LikenessToMc::of(first),
             is_mountpoint: texts().flatten().any(|text| text.contains("mountpoint-s3"))
                 && texts().all(|text| text.is_some()),
             is_import: first == IMPORT_USER_AGENT,
