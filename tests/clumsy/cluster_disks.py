@@ -5,7 +5,6 @@ Importing this module adds its actions and claims to those of `cluster`.
 
 import re
 from collections.abc import Callable
-from pathlib import Path
 
 from cluster import CLAIMS, UNREACHABLE, ClusterOperator, action
 from play import AREAS, RECOVERY_SECONDS, Claim
@@ -28,13 +27,14 @@ def disks_in_service(operator: ClusterOperator) -> list[tuple[str, str]]:
 def pull(operator: ClusterOperator, disks: list[tuple[str, str]]) -> Callable[[], None]:
     """Restarts nodes without these disks, and returns the function that puts them back.
 
-    A node stays down if it loses all disks of its settings, from which it would learn of those that were added.
+    A node stays down if it loses all its disks.
     """
     nodes = sorted({node for node, _ in disks})
     paths = [path for _, path in disks]
+    with_others = {node for node, path in disks_in_service(operator) if path not in paths}
     operator.halt(*nodes)
     operator.shell.run("; ".join(f"mv {path} {path}.pulled" for path in paths))
-    if left := [node for node in nodes if any(Path(path).exists() for path in operator.cluster.process(node)["data"])]:
+    if left := [node for node in nodes if node in with_others]:
         operator.start(*left)
 
     def put_back() -> None:
