@@ -153,12 +153,12 @@ impl Pass<'_> {
         let plan = earlier.map(|inventory| {
             Plan::new(options, names, inventory, buckets.clone(), accesses.clone())
         });
-        for resource in buckets.filter(|one| is_served(options, one)) {
+        for resource in buckets.filter(|bucket| is_served(options, bucket)) {
             let problem = Problem::store_unavailable();
             self.report(resource, resource.status.clone(), Some(problem))
                 .await;
         }
-        for resource in accesses.filter(|one| is_served(options, one)) {
+        for resource in accesses.filter(|access| is_served(options, access)) {
             let problem = match &plan {
                 Some(plan) if plan.revokes_from(resource) => Problem::revocation_pending(),
                 _ => Problem::store_unavailable(),
