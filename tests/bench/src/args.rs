@@ -29,6 +29,9 @@ pub(crate) struct TargetArgs {
     /// Several endpoints, separated by commas, get the requests in turn.
     #[arg(long, global = true)]
     pub(crate) endpoint: Option<String>,
+    /// PEM file with the certificate to trust. The endpoints then start with `https://`.
+    #[arg(long, global = true)]
+    pub(crate) ca_file: Option<PathBuf>,
     /// `cluster.json` of a cluster. Requests go to its gateways in turn, and the reports add up the counters
     /// of all processes.
     #[arg(long, global = true, conflicts_with = "endpoint")]
@@ -146,6 +149,10 @@ pub(crate) struct RunArgs {
     /// Bucket to use; by default a new one, which is removed at the end.
     #[arg(long)]
     pub(crate) bucket: Option<String>,
+    /// Write no objects first, but use those that `--op put --count OBJECTS` has left in the bucket. Reads take
+    /// them in order, so that `--count OBJECTS` reads each exactly once.
+    #[arg(long, requires = "bucket")]
+    pub(crate) existing: bool,
     /// Do not remove the new bucket at the end.
     #[arg(long)]
     pub(crate) keep: bool,

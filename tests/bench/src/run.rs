@@ -32,9 +32,13 @@ pub(crate) async fn perform(target: &TargetArgs, args: &RunArgs) -> Result<Vec<R
     let mut reports = Vec::new();
     for &size in &args.sizes {
         for &operation in &args.operations {
-            let workload = Workload::new(&client, &bucket, operation, size);
+            let mut workload = Workload::new(&client, &bucket, operation, size);
             let (prepare, plan) = prepare(operation, args.objects, plan);
-            workload.fill(prepare, FILL_CLIENTS).await?;
+            if args.existing {
+                workload.use_existing(args.objects);
+            } else {
+                workload.fill(prepare, FILL_CLIENTS).await?;
+            }
             let name = format!("{} {}", title(operation), format_size(size));
             reports.push(measure(&target, &workload, plan, name).await);
         }

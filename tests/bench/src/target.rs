@@ -31,8 +31,10 @@ pub(crate) struct Target {
 /// Failure to find or start the target.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TargetError {
-    #[error("--endpoint {0:?}: must start with http://")]
+    #[error("--endpoint {0:?}: must start with http://, or with https:// if --ca-file is given")]
     Scheme(String),
+    #[error("read --ca-file: {0}")]
+    CaFile(#[source] std::io::Error),
     #[error("{0} is missing: set the option or the environment variable")]
     Credentials(&'static str),
     #[error(transparent)]
@@ -65,7 +67,12 @@ impl Target {
     }
 
     fn existing(args: &TargetArgs, urls: &str) -> Result<Self, TargetError> {
-        let host = |url: &str| match url.strip_prefix("http://") {
+        let prefix = if args.ca_file.is_some() {
+            "https://"
+        } else {
+            "http://"
+        };
+        let host = |url: &str| match url.strip_prefix(prefix) {
             Some(host) => Ok(host.trim_end_matches('/').to_owned()),
             None => Err(TargetError::Scheme(url.to_owned())),
         };
@@ -81,8 +88,12 @@ impl Target {
                 .map_err(TargetError::Credentials)?,
             region: args.region.clone(),
         };
+        let mut client = S3Client::with_hosts(hosts, signer);
+        if let Some(ca_file) = &args.ca_file {
+            client = client.with_https(ca_file).map_err(TargetError::CaFile)?;
+        }
         Ok(Self {
-            client: configured(S3Client::with_hosts(hosts, signer), args),
+            client: configured(client, args),
             consoles: args.console.into_iter().collect(),
             _server: None,
             _scratch: None,

@@ -23,6 +23,8 @@ const PER_PREFIX: u64 = 100;
 #[derive(Clone, Debug)]
 pub(crate) struct Workload {
     operation: Operation,
+    // Whether reads take all objects in turn, instead of random ones.
+    reads_in_order: bool,
     shared: Arc<WorkloadState>,
 }
 
@@ -44,6 +46,7 @@ impl Workload {
     pub(crate) fn new(client: &S3Client, bucket: &str, operation: Operation, size: u64) -> Self {
         Self {
             operation,
+            reads_in_order: false,
             shared: Arc::new(WorkloadState {
                 client: client.clone(),
                 bucket: bucket.to_owned(),
@@ -59,6 +62,7 @@ impl Workload {
     pub(crate) fn with_operation(&self, operation: Operation) -> Self {
         Self {
             operation,
+            reads_in_order: self.reads_in_order,
             shared: Arc::clone(&self.shared),
         }
     }
@@ -71,6 +75,12 @@ impl Workload {
     /// Object size in bytes.
     pub(crate) fn size(&self) -> u64 {
         self.shared.size
+    }
+
+    /// Uses the `count` objects that an earlier run has written, and reads them in order.
+    pub(crate) fn use_existing(&mut self, count: u64) {
+        self.shared.written.store(count, Ordering::Relaxed);
+        self.reads_in_order = true;
     }
 
     /// Writes objects until `count` have been written.
@@ -172,13 +182,17 @@ impl Workload {
         Ok(Completed::default())
     }
 
-    /// Returns a random key, but not from the oldest or newest quarter of the objects: the oldest may be
-    /// deleted already, and the newest may not be written yet.
+    /// Returns the key to read. A random key is not from the oldest or newest quarter of the objects: the
+    /// oldest may be deleted already, and the newest may not be written yet.
     fn any_key(&self, index: u64) -> String {
         let deleted = self.shared.deleted.load(Ordering::Relaxed);
         let written = self.shared.written.load(Ordering::Relaxed);
         let existing = written.saturating_sub(deleted).max(1);
-        let within = existing / 4 + pseudo_random(index) % (existing / 2).max(1);
+        let within = if self.reads_in_order {
+            index % existing
+        } else {
+            existing / 4 + pseudo_random(index) % (existing / 2).max(1)
+        };
         self.key(deleted + within)
     }
 
@@ -261,5 +275,25 @@ pub(crate) fn expect(sent: Result<Response, SendError>, status: u16) -> Result<(
         Err(SendError::Connect(_)) => Err("no connection".to_owned()),
         Err(SendError::Timeout(_)) => Err("timeout".to_owned()),
         Err(SendError::Send(_) | SendError::Receive(_)) => Err("connection broke".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use cairn_dev_tests::sign::Signer;
+
+    #[test]
+    fn existing_objects_are_read_in_order() {
+        let signer = Signer {
+            access_key: "access".to_owned(),
+            secret_key: "secret".to_owned(),
+            region: "us-east-1".to_owned(),
+        };
+        let client = S3Client::new("127.0.0.1:9000", signer);
+        let mut workload = Workload::new(&client, "bucket", Operation::Get, 1);
+        workload.use_existing(3);
+        let keys = [0, 1, 2, 3].map(|index| workload.any_key(index));
+        assert_eq!(keys, [0, 1, 2, 0].map(|number| workload.key(number)));
     }
 }

@@ -3,15 +3,22 @@
 //! Durability tests distinguish three outcomes of an operation: *done*, *refused* (certainly without effect)
 //! and *unknown* (may take effect completely, now or later).
 
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Either, Full};
+use hyper_rustls::HttpsConnector;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
+use tokio_rustls::rustls::crypto::ring::{cipher_suite, default_provider};
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use crate::connection::Response;
 use crate::request::Request;
@@ -28,7 +35,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Client of one endpoint, or of several in turn. Clones share the connections.
 #[derive(Clone, Debug)]
 pub struct S3Client {
-    pool: Client<HttpConnector, OutgoingBody>,
+    pool: Pool,
+    scheme: &'static str,
     // Never empty.
     hosts: Arc<[String]>,
     turn: Arc<AtomicUsize>,
@@ -38,6 +46,7 @@ pub struct S3Client {
     body_signing: BodySigning,
 }
 
+type Pool = Client<HttpsConnector<HttpConnector>, OutgoingBody>;
 type OutgoingBody = Either<Full<Bytes>, SignedChunks>;
 
 /// Way in which a signature covers the body of a request.
@@ -91,13 +100,9 @@ impl S3Client {
     /// If `hosts` is empty.
     pub fn with_hosts(hosts: Vec<String>, signer: Signer) -> Self {
         assert!(!hosts.is_empty(), "a client needs a host");
-        let mut connector = HttpConnector::new();
-        connector.set_nodelay(true);
         Self {
-            pool: Client::builder(TokioExecutor::new())
-                .pool_max_idle_per_host(4_096)
-                .pool_idle_timeout(IDLE_TIMEOUT)
-                .build(connector),
+            pool: new_pool(RootCertStore::empty()),
+            scheme: "http",
             hosts: hosts.into(),
             turn: Arc::default(),
             signer,
@@ -105,6 +110,19 @@ impl S3Client {
             timeout: REQUEST_TIMEOUT,
             body_signing: BodySigning::Whole,
         }
+    }
+
+    /// Uses HTTPS, and trusts only the first certificate in the PEM file `ca_file`. Blocks while it reads the file.
+    ///
+    /// # Errors
+    /// If the file cannot be read, or has no valid certificate.
+    pub fn with_https(mut self, ca_file: &Path) -> io::Result<Self> {
+        let certificate = CertificateDer::from_pem_file(ca_file).map_err(io::Error::other)?;
+        let mut roots = RootCertStore::empty();
+        roots.add(certificate).map_err(io::Error::other)?;
+        self.pool = new_pool(roots);
+        self.scheme = "https";
+        Ok(self)
     }
 
     /// Excludes bodies from signatures. Otherwise, the test would use as much CPU time for hashing as the
@@ -322,13 +340,13 @@ impl S3Client {
             (BodySigning::Unsigned, None) => request = request.unsigned(),
             (BodySigning::Chunks, None) if !request.body.is_empty() => {
                 let (head, body) = SignedChunks::sign(request, &self.signer, host);
-                return outgoing(host, &head, Either::Right(body));
+                return outgoing(self.scheme, host, &head, Either::Right(body));
             }
             _ => {}
         }
         let request = request.signed(&self.signer, host);
         let body = Full::new(request.body.clone());
-        outgoing(host, &request, Either::Left(body))
+        outgoing(self.scheme, host, &request, Either::Left(body))
     }
 
     fn next_host(&self) -> &str {
@@ -351,10 +369,33 @@ pub fn part_element(number: u32, etag: &str) -> String {
     format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>")
 }
 
-fn outgoing(host: &str, request: &Request, body: OutgoingBody) -> http::Request<OutgoingBody> {
+/// Creates a pool of HTTP/1.1 connections. Its TLS has only one cipher, so that all servers do the same work.
+fn new_pool(roots: RootCertStore) -> Pool {
+    let mut provider = default_provider();
+    provider.cipher_suites = vec![cipher_suite::TLS13_AES_128_GCM_SHA256];
+    let tls = ClientConfig::builder_with_provider(Arc::new(provider))
+        .with_safe_default_protocol_versions()
+        .expect("the cipher belongs to TLS 1.3, which is a default version")
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    let mut connector = HttpConnector::new();
+    connector.set_nodelay(true);
+    connector.enforce_http(false);
+    Client::builder(TokioExecutor::new())
+        .pool_max_idle_per_host(4_096)
+        .pool_idle_timeout(IDLE_TIMEOUT)
+        .build(HttpsConnector::from((connector, tls)))
+}
+
+fn outgoing(
+    scheme: &str,
+    host: &str,
+    request: &Request,
+    body: OutgoingBody,
+) -> http::Request<OutgoingBody> {
     let mut builder = http::Request::builder()
         .method(request.method)
-        .uri(format!("http://{host}{}", request.target()));
+        .uri(format!("{scheme}://{host}{}", request.target()));
     for (name, value) in &request.headers {
         builder = builder.header(name, value.as_bytes());
     }
