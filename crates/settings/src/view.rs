@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_admin_api::units::listed;
+use cairn_admin_api::units::{listed, name_order};
 use cairn_config::Config;
 use cairn_config::store_wide::{Area, Pin, is_secret, shown};
 use serde::{Deserialize, Serialize};
@@ -121,7 +121,10 @@ impl NodeViews {
     fn describe(&self, name: &str) -> String {
         let mut groups: Vec<(String, Vec<String>)> = Vec::new();
         let mut fingerprints = Vec::new();
-        for (node, view) in &self.0 {
+        // The nodes come in the order of their ids, which are random.
+        let mut nodes: Vec<_> = self.0.iter().collect();
+        nodes.sort_by_key(|(node, _)| name_order(node));
+        for (node, view) in nodes {
             let (value, place) = match view.as_ref().map(|view| view.pins.get(name)) {
                 None => ("unknown".to_owned(), node.clone()),
                 Some(None) => ("not set".to_owned(), node.clone()),
@@ -206,6 +209,18 @@ mod tests {
             nodes.differences(Area::Backup),
             [format!(
                 "backup.retention is 30d on m1 ({RETENTION}), unknown on m2"
+            )]
+        );
+    }
+
+    #[test]
+    fn difference_lists_the_nodes_by_name() {
+        let mut nodes = nodes(RETENTION, &[Some("30d"), Some(""), Some("")]);
+        nodes.0.reverse();
+        assert_eq!(
+            nodes.differences(Area::Backup),
+            [format!(
+                "backup.retention is 30d on m1 ({RETENTION}), not set on m2, m3"
             )]
         );
     }
