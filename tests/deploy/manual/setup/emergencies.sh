@@ -88,12 +88,6 @@ start_with_key() {
     check_store
 }
 
-delete_file() {
-    s3 reports/march.pdf --upload-file report
-    back_up
-    s3 reports/march.pdf --request DELETE
-}
-
 step=0
 cairn() {
     if [ "$1" = recover ]; then command cairn "$@" --yes --real; else command cairn "$@"; fi
@@ -102,7 +96,7 @@ cairn() {
     1) start; check_store; lose_disk ;;
     3) check_store; lose_machine ;;
     4) start_with_key; lose_key ;;
-    5) start_with_key; delete_file ;;
+    5) start_with_key ;;
     esac
 }
 
