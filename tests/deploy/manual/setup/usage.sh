@@ -1,4 +1,0 @@
-# shellcheck shell=bash
-# Creates the object whose requests are counted.
-cairn admin bucket create photos
-echo hello | aws --endpoint-url "$S3" s3 cp - s3://photos/raw/hello.txt
