@@ -12,3 +12,5 @@ class Webhook(BaseHTTPRequestHandler):
 HTTPServer(("127.0.0.1", 8080), Webhook).serve_forever()
 ' >webhook.log 2>&1 &
 curl -fsS --retry 30 --retry-delay 1 --retry-connrefused --data '' http://127.0.0.1:8080/
+# Creates the bucket that sends the events.
+cairn admin bucket create photos

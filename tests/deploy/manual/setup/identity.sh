@@ -1,0 +1,3 @@
+# shellcheck shell=bash
+# Creates the bucket of the team.
+cairn admin bucket create reports
