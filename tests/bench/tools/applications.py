@@ -23,7 +23,7 @@ from servers import Server
 
 BUCKET = sys.argv[1]
 WORKLOAD = APPLICATIONS[BUCKET]
-SERVER = Server(**json.load(sys.stdin))
+SERVER = Server(*json.load(sys.stdin))
 ENDPOINT = f"http://{SERVER.addresses[0]}"
 REGION = "us-east-1"
 

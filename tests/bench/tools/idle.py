@@ -6,7 +6,7 @@ from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 
-from servers import Server
+from servers import Server, field_sum
 
 # Time for the background work that earlier requests have left.
 SETTLE_SECONDS = 90
@@ -25,19 +25,13 @@ class Counters:
     wake_ups: dict[tuple[str, str], int]
 
 
-def field_sum(path: Path, *names: str) -> int:
-    """Adds up fields of a file in /proc that has a line `name: number` for each."""
-    fields = dict(line.split(":", 1) for line in path.read_text().splitlines())
-    return sum(int(fields[name].split()[0]) for name in names)
-
-
 def process_sum(server: Server, file: str, *names: str) -> int:
     return sum(field_sum(Path(f"/proc/{pid}/{file}"), *names) for pid in server.pids)
 
 
 def counters(server: Server) -> Counters:
     wake_ups = {}
-    for thread in (thread for pid in server.pids for thread in Path(f"/proc/{pid}/task").iterdir()):
+    for thread in server.threads():
         try:
             name = (thread / "comm").read_text().strip().rstrip("-:0123456789")
             wake_ups[thread.name, name] = field_sum(thread / "status", "voluntary_ctxt_switches")

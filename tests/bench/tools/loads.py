@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 
@@ -182,7 +182,7 @@ def application(server: Server, name: str, _seconds: int) -> Measurement:
     with tempfile.TemporaryDirectory() as directory:
         task = subprocess.run(
             [python, "-B", Path(__file__).with_name("applications.py"), name],
-            input=json.dumps(asdict(server)).encode(),
+            input=json.dumps([server.addresses, server.pids, server.access_key, server.secret_key]).encode(),
             env={"PATH": os.environ["PATH"], "HOME": directory, "PYTHONPATH": REPOSITORY / "tests/harness"},
             cwd=directory,
             stdout=subprocess.PIPE,

@@ -3,7 +3,6 @@
 import contextlib
 import os
 import statistics
-import subprocess
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -44,11 +43,11 @@ class Round:
 
 
 def far_client(run: Run) -> None:
-    certificate, key = self_signed(run.scratch / "certificates")
+    certificate, key = servers.self_signed(run.scratch / "certificates")
     settings = {"CAIRN_S3_TLS_CERTIFICATE_FILE": str(certificate), "CAIRN_S3_TLS_KEY_FILE": str(key)}
     starters = {"Cairn": servers.cairn_serve(BINARY, **settings)}
     if run.options.minio:
-        starters["MinIO"] = partial(minio_with_tls, run.options.minio, certificate.parent)
+        starters["MinIO"] = servers.minio(run.options.minio, https=True)
     file = random_file(run.scratch, 64 * MIB)
     protocols: dict[str, Callable[[Bucket, str], Timing]] = {
         "as the server prefers": lambda bucket, method: bucket.curl(method, file, [0], "--http2"),
@@ -177,20 +176,3 @@ def busy_cores(rounds: list[Round]) -> str:
     busy = statistics.median(each.busy_cores for each in rounds)
     kernel = statistics.median(each.kernel_cores for each in rounds)
     return f"{busy:.1f} ({kernel:.1f} in the kernel)"
-
-
-def self_signed(directory: Path) -> tuple[Path, Path]:
-    """Creates a certificate and its key, under the names that MinIO expects."""
-    directory.mkdir(exist_ok=True)
-    certificate, key = directory / "public.crt", directory / "private.key"
-    command = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-    command += ["-subj", "/CN=localhost", "-addext", "subjectAltName=IP:127.0.0.1", "-out", certificate, "-keyout", key]
-    subprocess.run(command, check=True, capture_output=True)
-    return certificate, key
-
-
-def minio_with_tls(
-    binary: Path, certificates: Path, directory: Path
-) -> contextlib.AbstractContextManager[servers.Server]:
-    (directory / "certs").symlink_to(certificates)
-    return servers.minio(binary)(directory)
