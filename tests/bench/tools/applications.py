@@ -44,8 +44,8 @@ s3 = boto3.client("s3", endpoint_url=ENDPOINT, config=Config(read_timeout=600, r
 def measured() -> Iterator[None]:
     """Measures the block. The preparation before it and the check after it do not count."""
 
-    def counters() -> tuple[float, float, int]:
-        return SERVER.cpu_seconds(), sum(os.times()[:4]), loopback_bytes()
+    def counters() -> tuple[float, float, int, int]:
+        return SERVER.cpu_seconds(), sum(os.times()[:4]), loopback_bytes(), SERVER.device_bytes()
 
     os.sync()
     before, start = counters(), time.monotonic()

@@ -27,7 +27,7 @@ class Run:
         return servers.fresh(starter, self.scratch)
 
     def load(self, server: servers.Server, workload: str, seconds: int = 0) -> loads.Measurement:
-        return loads.cairn_bench(self.options.bench, "none")(server, workload, seconds or self.options.seconds)
+        return loads.CairnBench(self.options.bench, "none")(server, workload, seconds or self.options.seconds)
 
     def verdict(self, goal: str, *, is_met: bool) -> str:
         """Returns the end of a row, and counts a missed goal."""

@@ -14,7 +14,7 @@ from .run import Run
 from .sampler import COMPILER_FLAGS, Sample, Sampler, task_id_position
 
 # Lowest ceiling of each load, in requests or MiB per second. Batches are largest with many clients, as at the ceiling.
-GOALS = {"put-4k-clients": 50_000, "get-4k-clients": 200_000, "list": 1_000, "put-64m": 1_024, "get-64m": 1_024}
+GOALS = {"put-4k-clients": 50_000, "get-4k-clients": 200_000, "list": 1_000, "put-64m": 1_024, "get-64m-warm": 1_024}
 # Names of the threads of pools, except tokio's. Every other thread counts as serial.
 POOL_NAME = re.compile(r"cpu|disk-read|rocksdb:.*")
 # Functions that accept or serve the connections of S3 clients. The roles speak HTTP/2 with each other.
