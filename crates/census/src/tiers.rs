@@ -7,7 +7,7 @@
 //! tiers/lost/<copy>      a copy that the restore of its version has found missing or damaged
 //! ```
 //!
-//! A work record has no condition, so each of these has one writer, or a value that may be written twice.
+//! Each record has one writer, or a value that may be written twice, so no write needs a condition.
 
 use std::collections::{BTreeMap, BTreeSet};
 

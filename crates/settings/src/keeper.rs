@@ -276,14 +276,12 @@ impl Keeper {
         if stored == progress.stored {
             return Ok(());
         }
-        // A work record has no condition, so this is the guard against another leader's write.
-        if self.storage.read_sealed().await? != progress.stored || !self.kind.is_leader() {
+        stored.revision += 1;
+        next.revision = stored.revision;
+        if !self.kind.is_leader() || !self.storage.replace(&progress.stored, &stored).await? {
             let reason = "nothing was changed, because group 0 has a new leader: try again";
             return Err(ChangeError::Unavailable(reason.to_owned()));
         }
-        stored.revision += 1;
-        next.revision = stored.revision;
-        self.storage.write(&stored).await?;
         progress.stored = stored;
         progress.record = next;
         Ok(())

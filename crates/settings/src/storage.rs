@@ -4,9 +4,10 @@
 //! covers them without a change of the record.
 
 use cairn_admin_api::ChangeError;
-use cairn_cluster_client::{MetaClient, WorkRecords};
+use cairn_cluster_client::{MetaClient, MutateError, WorkRecords};
 use cairn_config::store_wide::is_secret;
 use cairn_keys::Keys;
+use cairn_types::namespace::Refusal;
 
 use crate::record::Record;
 
@@ -31,12 +32,7 @@ impl RecordStorage {
         if !self.meta.has_maintenance().await? {
             return Ok(Record::default());
         }
-        let Some(json) = self.records().get(RECORD).await? else {
-            return Ok(Record::default());
-        };
-        serde_json::from_slice(&json).map_err(|error| {
-            ChangeError::Unavailable(format!("the stored settings are malformed: {error}"))
-        })
+        parse(&self.records().get(RECORD).await?.unwrap_or_default())
     }
 
     /// Returns the record with the secrets that this process can open.
@@ -87,15 +83,38 @@ impl RecordStorage {
         Ok(stored)
     }
 
-    /// Replaces the record by a result of `seal`.
-    pub(crate) async fn write(&self, stored: &Record) -> Result<(), ChangeError> {
+    /// Replaces the record by a result of `seal`, if it still is `expected`. Returns whether it did.
+    pub(crate) async fn replace(
+        &self,
+        expected: &Record,
+        stored: &Record,
+    ) -> Result<bool, ChangeError> {
+        let records = self.records();
+        let present = records.get(RECORD).await?.unwrap_or_default();
+        if parse(&present)? != *expected {
+            return Ok(false);
+        }
         let json = serde_json::to_vec(stored).map_err(ChangeError::refused)?;
-        Ok(self.records().put(RECORD, json.into()).await?)
+        match records.replace(RECORD, present, json.into()).await {
+            Ok(()) => Ok(true),
+            Err(MutateError::Refused(Refusal::TopologyConflict { .. })) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
     }
 
     pub(crate) fn records(&self) -> WorkRecords {
         WorkRecords::new(self.meta.clone())
     }
+}
+
+/// Parses the content of the work record, which is empty if none was written yet.
+fn parse(json: &[u8]) -> Result<Record, ChangeError> {
+    if json.is_empty() {
+        return Ok(Record::default());
+    }
+    serde_json::from_slice(json).map_err(|error| {
+        ChangeError::Unavailable(format!("the stored settings are malformed: {error}"))
+    })
 }
 
 /// Returns the bytes that bind a sealed secret to its setting.

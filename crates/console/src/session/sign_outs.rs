@@ -1,8 +1,8 @@
 //! Revocations of sessions, which gateways share through work records of the root group.
 //!
-//! Work records have no compare-and-swap, so no record is ever changed. A sign-out reads all records, stores their
-//! union with its own revocation under a new name, and only then deletes those that it has read. Concurrent sign-outs
-//! leave one record each, which the next one merges.
+//! Before format 11, work records have no compare-and-swap, so no record is ever changed. A sign-out reads all records,
+//! stores their union with its own revocation under a new name, and only then deletes those that it has read.
+//! Concurrent sign-outs leave one record each, which the next one merges.
 
 use std::sync::Arc;
 use std::time::Duration;
