@@ -19,10 +19,6 @@ use super::{
     id_bytes,
 };
 
-/// Maximum number of frames of a read that shares a call with others. A longer read has its own call, which costs
-/// little beside its bytes, and can be cancelled.
-const SHARED_FRAMES_MAX: u32 = 8;
-
 /// Requested frames of one cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestedFrames {
@@ -142,16 +138,14 @@ impl ShardClient {
         }
     }
 
-    /// Returns the client through which a read shares a call with others, if the read is short and goes to another
-    /// process. The write probe's reads are too rare to gain from that.
+    /// Returns the client through which a read shares a call with others, if it reads one cell from another process.
+    /// The write probe's reads are too rare to gain from that.
     fn shared_reads(
         &self,
         address: ShardAddress,
         slices: &[RequestedFrames],
     ) -> Option<Arc<SharedReads>> {
-        let is_short =
-            matches!(slices, [slice] if (1..=SHARED_FRAMES_MAX).contains(&slice.frame_count));
-        if !is_short || address.blob.is_probe() {
+        if slices.len() != 1 || address.blob.is_probe() {
             return None;
         }
         let layout = self.topology.current();

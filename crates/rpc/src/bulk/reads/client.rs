@@ -31,7 +31,7 @@ pub struct SharedReads {
     unsupported_at: Mutex<Option<Instant>>,
 }
 
-/// Call that is cancelled once a newer one has begun and none of its reads waits any more.
+/// Call that is cancelled once it is no longer the newest and none of its reads waits any more.
 struct Call {
     reads: Arc<Mutex<CallReads>>,
     _task: JoinSet<()>,
@@ -42,6 +42,14 @@ struct CallReads {
     requests: Option<mpsc::Sender<ReadShardRequest>>,
     /// Recipients of the results by position; `None` where the result has arrived.
     recipients: Vec<Option<oneshot::Sender<ReadResult>>>,
+}
+
+/// Read that waits for its result. A single read cannot be cancelled, so an abandoned one closes its call to further
+/// reads. The call is then cancelled after its other reads, and the node keeps no queue of cells that nobody needs.
+struct WaitingRead<'a> {
+    reads: &'a SharedReads,
+    call: Arc<Call>,
+    has_result: bool,
 }
 
 /// Guard that releases the waiting reads when the task of a call ends, in whatever way.
@@ -57,8 +65,8 @@ impl SharedReads {
         }
     }
 
-    /// Acts like `Storage.ReadShard` for a request with one slice. Has no timeout, and the node may still send the
-    /// frames after the future is dropped.
+    /// Acts like `Storage.ReadShard` for a request with one slice. Has no timeout. After the future is dropped, the node
+    /// may still send the frames until the other reads of the call have ended.
     ///
     /// Returns the frames, or the status of the read or of its call. Returns `None` if the node has not served the
     /// read, which then needs a call of its own.
@@ -68,8 +76,15 @@ impl SharedReads {
             if unsupported_at.is_some_and(|at| timer_now() <= at + UPGRADE_INTERVAL) {
                 return None;
             }
-            let (_call, result) = self.add(request);
-            match result.await.ok()? {
+            let (call, result) = self.add(request);
+            let mut waiting = WaitingRead {
+                reads: self,
+                call,
+                has_result: false,
+            };
+            let result = result.await;
+            waiting.has_result = true;
+            match result.ok()? {
                 Err(status) if status.code() == Code::Unimplemented => {
                     *self.unsupported_at.lock() = Some(timer_now());
                     None
@@ -105,6 +120,15 @@ impl SharedReads {
 impl std::fmt::Debug for SharedReads {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("SharedReads").finish_non_exhaustive()
+    }
+}
+
+impl Drop for WaitingRead<'_> {
+    fn drop(&mut self) {
+        if !self.has_result {
+            let mut newest = self.reads.newest.lock();
+            newest.take_if(|call| Arc::ptr_eq(call, &self.call));
+        }
     }
 }
 

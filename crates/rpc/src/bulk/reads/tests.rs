@@ -2,6 +2,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_runtime::{Metrics, Tasks};
@@ -51,6 +52,8 @@ impl Service<http::Request<Body>> for Rejecting {
 struct Node {
     reads: SharedReads,
     calls: Arc<AtomicUsize>,
+    /// Has a weak reference for each read that the node is serving.
+    running: Arc<()>,
     metrics: Metrics,
     _tasks: Tasks,
 }
@@ -59,15 +62,21 @@ impl Node {
     /// Starts a node that serves reads, unless it rejects all calls with `rejection`.
     async fn start(rejection: Option<Code>) -> Self {
         let calls = Arc::new(AtomicUsize::new(0));
+        let running = Arc::new(());
         let code = rejection.unwrap_or(Code::Unimplemented);
         let mut service = BulkServer::new(Rejecting(code, Arc::clone(&calls)));
         if rejection.is_none() {
             let calls = Arc::clone(&calls);
+            let running = Arc::clone(&running);
             service = service.with_exchange(
                 READ_SHARDS,
                 move |call: Request<Messages<ReadShardRequest>>| {
                     calls.fetch_add(1, Ordering::SeqCst);
-                    serve_reads(call, read_disk)
+                    let running = Arc::clone(&running);
+                    serve_reads(call, move |request| {
+                        let counted = Arc::downgrade(&running);
+                        read_disk(request).inspect(move |_| drop(counted))
+                    })
                 },
             );
         }
@@ -81,6 +90,7 @@ impl Node {
         Self {
             reads: SharedReads::new((connect(&address.to_string()).unwrap(), caller)),
             calls,
+            running,
             metrics,
             _tasks: tasks,
         }
@@ -89,6 +99,15 @@ impl Node {
     async fn read(&self, stripe: u32) -> Option<Result<ReadShardResponse, Code>> {
         let result = self.reads.read(&request(stripe)).await;
         result.map(|result| result.map_err(|status| status.code()))
+    }
+
+    async fn await_stalled_reads(&self, count: usize) {
+        let polling = async {
+            while Arc::weak_count(&self.running) != count {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        };
+        tokio::time::timeout(INTAKE_TIMEOUT, polling).await.unwrap();
     }
 
     fn call_count(&self) -> usize {
@@ -153,6 +172,23 @@ async fn stalled_failed_or_cancelled_read_does_not_affect_the_others() {
     let status = without_slices.unwrap().unwrap_err();
     assert_eq!(status.code(), Code::InvalidArgument);
     assert_eq!(stalled.now_or_never(), None);
+}
+
+#[tokio::test]
+async fn abandoned_read_cancels_its_call_after_the_other_reads() {
+    let node = Node::start(None).await;
+    let mut stalled = node.read(STALLED).boxed();
+    let mut other = node.read(1).boxed();
+    assert_eq!((&mut stalled).now_or_never(), None);
+    assert_eq!((&mut other).now_or_never(), None);
+    node.await_stalled_reads(1).await;
+
+    drop(stalled);
+
+    assert_eq!(other.await, Some(Ok(frames(1))));
+    node.await_stalled_reads(0).await;
+    assert_eq!(node.read(2).await, Some(Ok(frames(2))));
+    assert_eq!(node.call_count(), 2);
 }
 
 #[tokio::test]
