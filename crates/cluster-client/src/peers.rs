@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use cairn_rpc::bulk::SharedReads;
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
+use cairn_rpc::in_process::DirectReads;
 use cairn_rpc::proto::storage::DescribeRequest;
 use cairn_rpc::proto::storage::storage_client::StorageClient;
 use cairn_rpc::socket::Dialer;
@@ -122,7 +123,12 @@ impl Peers {
         Some(self.dial(node, slot)?.channel)
     }
 
-    /// Returns the client for short reads on the channel at `slot` of `node`. Returns `None` if the node
+    /// Returns the disks of `node`, if it is in this process and accepts direct calls.
+    pub(crate) fn direct_reads(&self, node: &StorageNode) -> Option<DirectReads> {
+        self.shared.in_process.get(&node.id)?.direct_reads()
+    }
+
+    /// Returns the client for shared reads on the channel at `slot` of `node`. Returns `None` if the node
     /// is in this process, or its address is invalid.
     pub(crate) fn shared_reads(&self, node: &StorageNode, slot: usize) -> Option<Arc<SharedReads>> {
         if self.shared.in_process.contains_key(&node.id) {

@@ -17,7 +17,8 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
+use cairn_runtime::buffer_pool::Writable;
 use cairn_runtime::random;
 use cairn_types::encryption::{
     AES_256_GCM, PACKAGE_LEN, PACKAGE_OVERHEAD, PACKAGE_PLAIN_LEN, decrypted_len,
@@ -248,7 +249,8 @@ impl Decryptor {
     /// closes the gaps of headers and tags as it writes, so the result is contiguous without a copy.
     fn decrypt_packages(&mut self, stored: Bytes) -> Result<Option<Bytes>, DecryptError> {
         let run = self.runs.front_mut().ok_or(DecryptError::Length)?;
-        let mut buffer = BytesMut::from(stored);
+        let mut writable = Writable::new(stored);
+        let buffer = writable.as_mut();
         let mut plain_len = 0;
         for start in (0..buffer.len()).step_by(PACKAGE_LEN) {
             let end = buffer.len().min(start + PACKAGE_LEN);
@@ -266,7 +268,7 @@ impl Decryptor {
         if run.stored_len == 0 && run.wanted.is_empty() {
             self.runs.pop_front();
         }
-        Ok((!wanted.is_empty()).then(|| buffer.freeze().slice(wanted)))
+        Ok((!wanted.is_empty()).then(|| writable.freeze().slice(wanted)))
     }
 }
 

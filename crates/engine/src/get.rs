@@ -2,6 +2,7 @@
 
 mod background;
 pub(crate) mod blob;
+mod cached;
 mod cell;
 mod download;
 mod hedge_budget;
@@ -34,7 +35,7 @@ use crate::budget::{Counted, GrantedRead, Reservation, Turn};
 use crate::engine::{Engine, SharedEngine};
 use crate::error::ReadError;
 pub use background::BlobReader;
-use blob::{Decryption, DecryptionTime, ReadOutput, ReadSize};
+use blob::{DECRYPTION_STEP_LEN, Decryption, DecryptionTime, ReadOutput, ReadSize};
 pub use download::Download;
 pub(crate) use hedge_budget::HedgeBudget;
 pub(crate) use latency::ReadLatency;
@@ -71,6 +72,9 @@ pub(crate) struct RangeReader {
     encrypted: Option<Decryption>,
     /// Time at which a client's reads after the first are decrypted; `OnArrival` once a package has failed.
     decryption_time: DecryptionTime,
+    /// Bytes from the page cache since the task last let others have its thread; `None` if the last read was an
+    /// ordinary one.
+    cached_len: Option<usize>,
     len: u64,
     has_begun: bool,
     /// Whether a read has failed. From then on the stream returns only errors, so that it never ends as if it
@@ -161,9 +165,12 @@ impl Engine {
         }
         let mut reader = RangeReader::new(shared, plan, range, Consumer::Client);
         reader.pin_blobs();
-        reader.start_next_read().await?;
-        reader.read_ahead();
-        reader.await_first_read().await?;
+        reader.cached_len = reader.read_from_cache();
+        if reader.cached_len.is_none() {
+            reader.start_next_read().await?;
+            reader.read_ahead();
+            reader.await_first_read().await?;
+        }
         Ok(Download::new(reader))
     }
 
@@ -242,6 +249,7 @@ impl RangeReader {
             ready: VecDeque::new(),
             encrypted: None,
             decryption_time: DecryptionTime::OnDemand,
+            cached_len: None,
             len: range.end - range.start,
             has_begun: false,
             has_failed: false,
@@ -292,15 +300,29 @@ impl RangeReader {
                 continue;
             }
             self.window.end_consuming(timer_now());
+            if self.cached_len >= Some(DECRYPTION_STEP_LEN) {
+                self.cached_len = Some(0);
+                tokio::task::yield_now().await;
+            }
+            if let Some(len) = self.read_from_cache() {
+                *self.cached_len.get_or_insert(0) += len;
+                continue;
+            }
+            // The short last stripe of a cached part is an ordinary read, so one such read starts no read-ahead.
+            let reads_ahead = self.cached_len.take().is_none();
             self.start_next_read().await?;
-            self.read_ahead();
+            if reads_ahead {
+                self.read_ahead();
+            }
             if self.reads.is_empty() {
                 // Everything was read, so the blobs are no longer needed.
                 self.pins = None;
                 return Ok(None);
             }
             self.await_first_read().await?;
-            self.read_ahead();
+            if reads_ahead {
+                self.read_ahead();
+            }
         }
     }
 

@@ -41,8 +41,17 @@ type SharedMeta = Arc<dyn Meta<BatchStream = BatchResponses>>;
 /// Responses of `Storage.ReadShard`.
 pub type ShardReplies = BoxStream<'static, Result<ReadShardResponse, Status>>;
 
-type ShardReader =
+/// Function that serves `Storage.ReadShard`.
+type ReadShard =
     dyn Fn(ReadShardRequest) -> BoxFuture<'static, Result<ShardReplies, Status>> + Send + Sync;
+
+/// Function that serves [`DirectReads::read_cached`].
+type ReadCached = dyn Fn(&ReadShardRequest) -> Option<Bytes> + Send + Sync;
+
+struct ShardReader {
+    read: Box<ReadShard>,
+    read_cached: Box<ReadCached>,
+}
 
 /// Client side of an in-process server.
 #[derive(Clone)]
@@ -166,12 +175,15 @@ impl Services {
     pub fn with_direct_reads<F>(
         mut self,
         read: impl Fn(ReadShardRequest) -> F + Send + Sync + 'static,
+        read_cached: impl Fn(&ReadShardRequest) -> Option<Bytes> + Send + Sync + 'static,
     ) -> Self
     where
         F: Future<Output = Result<ShardReplies, Status>> + Send + 'static,
     {
-        let reader: Arc<ShardReader> = Arc::new(move |request| read(request).boxed());
-        self.reader = Some(reader);
+        self.reader = Some(Arc::new(ShardReader {
+            read: Box::new(move |request| read(request).boxed()),
+            read_cached: Box::new(read_cached),
+        }));
         self
     }
 
@@ -274,6 +286,12 @@ impl DirectMetadata {
 }
 
 impl DirectReads {
+    /// Returns the data of a request's only slice if it is in the page cache, and `None` if it needs `read_shard`. The
+    /// disk verifies the hashes unless the caller verifies tags. Does not block, and counts as no request.
+    pub fn read_cached(&self, request: &ReadShardRequest) -> Option<Bytes> {
+        (self.reader.read_cached)(request)
+    }
+
     /// Calls `Storage.ReadShard`. Has no timeout.
     ///
     /// # Errors
@@ -283,7 +301,7 @@ impl DirectReads {
         request: ReadShardRequest,
     ) -> BoxFuture<'static, Result<ShardReplies, Status>> {
         self.services.counters.count(READ_SHARD);
-        let call = AssertUnwindSafe((self.reader)(request)).catch_unwind();
+        let call = AssertUnwindSafe((self.reader.read)(request)).catch_unwind();
         call.map(|caught| caught.unwrap_or_else(|_| Err(panicked())))
             .boxed()
     }
@@ -324,7 +342,7 @@ mod tests {
         let (client, listener) = in_process();
         let read = |_| std::future::ready(Err(Status::not_found("no shard")));
         let mut serving = Services::new(&Metrics::new())
-            .with_direct_reads(read)
+            .with_direct_reads(read, |_| None)
             .serve(listener);
         assert!(client.direct_reads().is_none());
         assert!((&mut serving).now_or_never().is_none());

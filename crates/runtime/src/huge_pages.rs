@@ -6,6 +6,9 @@ use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_
 
 use crate::Mutex;
 
+/// Length of a huge page in bytes, if ordinary pages have 4 KiB.
+pub const HUGE_PAGE_LEN: usize = 2 * 1024 * 1024;
+
 /// Held while the setting of the process is changed.
 static SETTING: Mutex<()> = Mutex::new(());
 

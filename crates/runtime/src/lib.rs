@@ -27,6 +27,7 @@
 //!
 //! - `process` reports the cores and memory that the process can use, and its resource usage.
 //! - `huge_pages` allows transparent huge pages for selected buffers.
+//! - `buffer_pool` has the buffers in which long reads travel from a device to a socket.
 //! - `net` provides TCP sockets.
 //! - `atomic_file` writes a file so that a reader finds the old or the new content, also after a
 //!   crash.
@@ -48,6 +49,7 @@
 
 pub mod atomic_file;
 mod backoff;
+pub mod buffer_pool;
 pub mod clock;
 pub mod cpu;
 mod dedicated;

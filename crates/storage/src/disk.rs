@@ -7,14 +7,14 @@ use std::fmt::Debug;
 use std::io;
 use std::path::Path;
 
+use bytes::Bytes;
 use cairn_types::id::DiskId;
 
 mod direct;
 pub(crate) mod index_location;
 pub(crate) mod memory;
+mod open_files;
 pub mod posix;
-
-pub(crate) use direct::HUGE_PAGE_LEN;
 
 /// Name of the small file that probes overwrite. It holds no data.
 const PROBE_FILE: &str = "probe";
@@ -28,7 +28,7 @@ pub struct Space {
     pub available_bytes: u64,
 }
 
-/// Disk that stores segments. All calls block.
+/// Disk that stores segments. All calls but `read_cached` block.
 ///
 /// The following survive a power cut:
 ///
@@ -93,16 +93,22 @@ pub trait Disk: Send + Sync + Debug + 'static {
     ///
     /// # Errors
     /// `NotFound`, or another I/O error.
-    fn read_once(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        self.read(segment, offset, len)
+    fn read_once(&self, segment: u32, offset: u64, len: usize) -> io::Result<Bytes> {
+        self.read(segment, offset, len).map(Bytes::from)
     }
 
     /// Like `read_once`, with one system call for any length, so that other reads cause no seeks in between.
     ///
     /// # Errors
     /// `NotFound`, or another I/O error.
-    fn read_in_one_pass(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+    fn read_in_one_pass(&self, segment: u32, offset: u64, len: usize) -> io::Result<Bytes> {
         self.read_once(segment, offset, len)
+    }
+
+    /// Returns `len` bytes from `offset` if an earlier `read` has left all of them in a cache. Does not wait for the
+    /// medium.
+    fn read_cached(&self, _segment: u32, _offset: u64, _len: usize) -> Option<Bytes> {
+        None
     }
 
     /// Drops whatever is cached of a segment, so that later reads get what the medium has.

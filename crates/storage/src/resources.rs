@@ -1,11 +1,11 @@
 //! Memory, open files and threads of the disks, which follow the size of the machine.
 
+use cairn_runtime::huge_pages::HUGE_PAGE_LEN;
 use cairn_runtime::process;
 use rocksdb::Cache;
 use rustix::process::{Resource, getrlimit};
 
 use crate::config::StorageConfig;
-use crate::disk::HUGE_PAGE_LEN;
 use crate::shards::WRITERS;
 
 const CACHE_BYTES_MIN: usize = 8 << 20;
@@ -97,7 +97,7 @@ impl DiskResources {
         self.open_files / 5
     }
 
-    /// Returns the maximum number of segments that a disk keeps open for reading.
+    /// Returns the maximum number of segment files that a disk keeps open for reading.
     pub(crate) const fn open_segments(&self) -> usize {
         self.open_files - self.open_tables()
     }

@@ -168,6 +168,18 @@ impl StorageService {
         reading.await.map(Response::into_inner)
     }
 
+    /// Returns the data of a request's only slice if it is in the page cache. Does not block.
+    pub fn read_cached(&self, request: &proto::ReadShardRequest) -> Option<Bytes> {
+        let [slice] = request.slices.as_slice() else {
+            return None;
+        };
+        let shards = self.shards(&request.disk).ok()?;
+        let blob = blob(&request.blob).ok()?;
+        let shard = shard_index(request.shard).ok()?;
+        let frames = shards.read_cached(blob, shard, cell_slice(*slice), frame_check(request))?;
+        Some(frames.data)
+    }
+
     fn send_shards<Q>(self, call: Request<Q>) -> ReadResponses
     where
         Q: Stream<Item = Result<proto::ReadShardRequest, Status>> + Send + 'static,
@@ -212,21 +224,13 @@ impl proto::storage_server::Storage for StorageService {
         if request.slices.len() > SLICES_MAX {
             return Err(Status::invalid_argument("too many slices"));
         }
-        let mut slices = request.slices.into_iter().map(|slice| CellSlice {
-            stripe: slice.stripe,
-            first_frame: slice.first_frame,
-            frame_count: slice.frame_count,
-        });
+        let check = frame_check(&request);
+        let mut slices = request.slices.into_iter().map(cell_slice);
         if blob.is_probe() {
             let answers =
                 slices.map(move |slice| read_response(shards.read_probe((blob, shard), slice)));
             return Ok(Response::new(Box::pin(stream::iter(answers))));
         }
-        let check = if request.verifies_tags {
-            FrameCheck::Tags
-        } else {
-            FrameCheck::Hashes
-        };
         if slices.len() == 1
             && let Some(slice) = slices.next()
         {
@@ -441,6 +445,22 @@ fn required<T>(field: Option<T>) -> Result<T, Status> {
 
 fn shard_index(shard: u32) -> Result<u8, Status> {
     u8::try_from(shard).map_err(|_| Status::invalid_argument("shard index must be below 256"))
+}
+
+const fn cell_slice(slice: proto::CellSlice) -> CellSlice {
+    CellSlice {
+        stripe: slice.stripe,
+        first_frame: slice.first_frame,
+        frame_count: slice.frame_count,
+    }
+}
+
+const fn frame_check(request: &proto::ReadShardRequest) -> FrameCheck {
+    if request.verifies_tags {
+        FrameCheck::Tags
+    } else {
+        FrameCheck::Hashes
+    }
 }
 
 fn out_of_service_status(error: &OutOfService) -> Status {

@@ -22,6 +22,7 @@ use crate::resources::DiskResources;
 
 mod adjacent;
 mod batches;
+mod cached;
 mod collector;
 mod compaction;
 mod damage;

@@ -22,9 +22,23 @@ impl Scratch {
     /// # Panics
     /// If the directory cannot be created.
     pub fn new(label: &str) -> Self {
+        Self::within(root(), label)
+    }
+
+    /// Like `new`, but beside the built binaries whatever `CAIRN_TEST_SCRATCH` is, for a test that needs a real disk.
+    ///
+    /// # Panics
+    /// If the directory cannot be created.
+    pub fn on_disk(label: &str) -> Self {
+        static ROOT: OnceLock<Root> = OnceLock::new();
+        let root = ROOT.get_or_init(|| make_root(&binaries().join("scratch")));
+        Self::within(&root.path, label)
+    }
+
+    fn within(root: &Path, label: &str) -> Self {
         let mut directory = tempfile::Builder::new()
             .prefix(&format!("{label}-"))
-            .tempdir_in(root())
+            .tempdir_in(root)
             .expect("create a scratch directory");
         directory.disable_cleanup(keep_directories());
         Self { directory }
@@ -65,12 +79,12 @@ struct Root {
 
 fn root() -> &'static Path {
     static ROOT: OnceLock<Root> = OnceLock::new();
-    &ROOT.get_or_init(make_root).path
-}
-
-fn make_root() -> Root {
     let base = std::env::var_os("CAIRN_TEST_SCRATCH")
         .map_or_else(|| binaries().join("scratch"), PathBuf::from);
+    &ROOT.get_or_init(|| make_root(&base)).path
+}
+
+fn make_root(base: &Path) -> Root {
     let path = base.join(format!("cairn-{}", std::process::id()));
     std::fs::create_dir_all(&path).expect("create the scratch root");
     // The path is canonicalized to match the paths that servers print, which have symbolic links resolved.

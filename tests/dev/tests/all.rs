@@ -50,6 +50,7 @@ mod notifications;
 mod open_files;
 mod overload;
 mod owner_quotas;
+mod page_cache;
 mod permission_matrix;
 mod phases;
 mod provisioning;

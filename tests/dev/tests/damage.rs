@@ -382,7 +382,7 @@ fn flip_bits_of_file(file: &File, stretch: u64, rng: &mut Rng) -> u64 {
 }
 
 /// Returns the segment files of a disk: all files of at least `min_bytes` except those of RocksDB.
-fn segments(disk: &Path, min_bytes: u64) -> Vec<PathBuf> {
+pub(crate) fn segments(disk: &Path, min_bytes: u64) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut directories = vec![disk.to_path_buf()];
     while let Some(directory) = directories.pop() {

@@ -100,6 +100,21 @@ impl ShardClient {
         self.open_read(bulk::READ_SHARD, address, request).await
     }
 
+    /// Returns the data of a slice if a disk of this process has it in the page cache. The data is verified, unless
+    /// the caller verifies tags. Does not block.
+    pub fn read_cached(
+        &self,
+        address: ShardAddress,
+        slice: RequestedFrames,
+        check: FrameCheck,
+    ) -> Option<Bytes> {
+        let layout = self.topology.current();
+        let disks = self.peers.direct_reads(layout.node_of(address.disk)?)?;
+        let data = disks.read_cached(&read_request(address, &[slice], check))?;
+        self.health.record_use();
+        Some(data)
+    }
+
     /// Like `read_shard`, for background work. The disk charges the read to the budget of repair, and the caller
     /// must wait for [`Frames::pause`]. Nodes of earlier releases demand no pause.
     ///

@@ -23,7 +23,7 @@ const PACKAGE_BYTES: u64 = PACKAGE_LEN as u64;
 const PACKAGE_PLAIN_BYTES: u64 = PACKAGE_PLAIN_LEN as u64;
 
 /// Bytes after whose decryption a task lets other tasks have its thread.
-const DECRYPTION_STEP_LEN: usize = 1 << 20;
+pub(super) const DECRYPTION_STEP_LEN: usize = 1 << 20;
 
 /// Length in bytes below which the cells of a read are joined before decryption. They would yield single
 /// packages, each of which takes a copy and a write to the socket.

@@ -177,7 +177,7 @@ impl RangeReader {
         self.reading_bytes + self.window.consuming_len()
     }
 
-    const fn limit(&self) -> InFlightLimit {
+    pub(super) const fn limit(&self) -> InFlightLimit {
         if self.has_begun {
             InFlightLimit::Later
         } else {

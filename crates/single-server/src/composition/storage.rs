@@ -87,8 +87,12 @@ pub(super) fn serve_storage(
     // The workers share the gateway's connections, and so its role.
     let repair = InterceptedService::new(storage.repair_service(repair), check(STORAGE_CALLERS));
     let reader = cairn_storage::service::StorageService::new(storage.clone());
+    let cache_reader = reader.clone();
     let services = cairn_rpc::in_process::Services::new(&context.metrics)
-        .with_direct_reads(move |request| reader.clone().send_shard(request))
+        .with_direct_reads(
+            move |request| reader.clone().send_shard(request),
+            move |request| cache_reader.read_cached(request),
+        )
         .add_service(repair)
         .add_service(InterceptedService::new(
             storage.disks_service(),

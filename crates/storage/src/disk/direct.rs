@@ -6,15 +6,17 @@ mod buffers;
 
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 
-use bytes::BufMut;
+use bytes::{BufMut, Bytes};
+use cairn_runtime::buffer_pool::{BUFFER_LEN, PooledBuffer};
+use cairn_runtime::huge_pages::HUGE_PAGE_LEN;
 use rustix::fs::{FsWord, Mode, OFlags};
 use rustix::io::Errno;
 
 use super::posix::{read_at, write_parts};
 pub(super) use buffers::Buffers;
-pub(crate) use buffers::HUGE_PAGE_LEN;
 
 /// Alignment in bytes of the offset, the length and the buffer.
 pub(super) const BLOCK_LEN: usize = 4096;
@@ -103,71 +105,98 @@ impl DirectAppender {
     }
 }
 
-/// Like `read_at`, but bypasses the page cache if the file system supports that.
-pub(super) fn read(buffers: &Buffers, path: &Path, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-    let skip = offset_within(offset, BLOCK_LEN);
-    let blocks_len = (skip + len).next_multiple_of(BLOCK_LEN);
-    let read = buffers.with(blocks_len.min(HUGE_PAGE_LEN), |buffer| {
-        let file = open(path, OFlags::RDONLY)?;
-        let mut bytes = Vec::with_capacity(len);
-        for done in (0..blocks_len).step_by(HUGE_PAGE_LEN) {
-            let part_len = buffer.len().min(blocks_len - done);
-            let part = buffer.split_at_mut(part_len).0;
-            let at = offset - skip as u64 + done as u64;
-            let read = rustix::io::retry_on_intr(|| rustix::io::pread(&file, &mut *part, at))?;
-            let wanted = skip.saturating_sub(done)..part_len.min(skip + len - done);
-            let Some(wanted) = part.split_at(read).0.get(wanted) else {
-                return Ok(None);
-            };
-            bytes.extend_from_slice(wanted);
+/// Whole blocks around a range of a file.
+///
+/// Its reads take a file from `open`. They return `None` for a short read, and if the file system or the device refuses
+/// direct I/O. A normal read then shows whether the range reaches beyond the end of the file, or has a bad sector.
+pub(super) struct Blocks {
+    offset: u64,
+    len: usize,
+    /// Position of the range in the blocks.
+    wanted: Range<usize>,
+}
+
+impl Blocks {
+    pub(super) fn around(offset: u64, len: usize) -> Self {
+        let skip = offset_within(offset, BLOCK_LEN);
+        Self {
+            offset: offset - skip as u64,
+            len: (skip + len).next_multiple_of(BLOCK_LEN),
+            wanted: skip..skip + len,
         }
-        Ok(Some(bytes))
-    });
-    match read {
-        Ok(Some(bytes)) => Ok(bytes),
-        Err(error) if !is_unsupported(&error) => Err(error),
-        // A normal read shows whether a short read has reached the end of the file or a bad sector.
-        Ok(None) | Err(_) => read_at(&File::open(path)?, offset, len),
+    }
+
+    /// Reads the range into a buffer of the process's pool, which is passed on. Copies the range instead if it does not
+    /// fit, or if the pool is empty.
+    pub(super) fn read(&self, file: &File, buffers: &Buffers) -> io::Result<Option<Bytes>> {
+        let pooled = (self.len <= BUFFER_LEN).then(PooledBuffer::take);
+        let Some(mut buffer) = pooled.flatten() else {
+            return Ok(self.read_and_copy(file, buffers)?.map(Bytes::from));
+        };
+        let read_len = read_blocks(file, self.offset, buffer.split_at_mut(self.len).0)?;
+        Ok((read_len >= self.wanted.end).then(|| buffer.freeze(self.wanted.clone())))
+    }
+
+    /// Reads the range with one system call for any length. That uses small pages, which are slower on a fast device.
+    pub(super) fn read_in_one_call(&self, file: &File) -> io::Result<Option<Bytes>> {
+        let mut bytes = vec![0_u8; self.len + BLOCK_LEN];
+        let padding = bytes.as_ptr().addr().wrapping_neg() % BLOCK_LEN;
+        let blocks = bytes.split_at_mut(padding).1.split_at_mut(self.len).0;
+        let read_len = read_blocks(file, self.offset, blocks)?;
+        let wanted = padding + self.wanted.start..padding + self.wanted.end;
+        Ok((read_len >= self.wanted.end).then(|| Bytes::from(bytes).slice(wanted)))
+    }
+
+    fn read_and_copy(&self, file: &File, buffers: &Buffers) -> io::Result<Option<Vec<u8>>> {
+        buffers.with(self.len.min(HUGE_PAGE_LEN), |buffer| {
+            let mut bytes = Vec::with_capacity(self.wanted.len());
+            for done in (0..self.len).step_by(HUGE_PAGE_LEN) {
+                let part_len = buffer.len().min(self.len - done);
+                let part = buffer.split_at_mut(part_len).0;
+                let read_len = read_blocks(file, self.offset + done as u64, part)?;
+                let start = self.wanted.start.saturating_sub(done);
+                let end = part_len.min(self.wanted.end - done);
+                let Some(wanted) = part.split_at(read_len).0.get(start..end) else {
+                    return Ok(None);
+                };
+                bytes.extend_from_slice(wanted);
+            }
+            Ok(Some(bytes))
+        })
     }
 }
 
-/// Like `read`, with one system call for any length. It reads into small pages, which is slower on a fast device.
-pub(super) fn read_in_one_call(path: &Path, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-    let skip = offset_within(offset, BLOCK_LEN);
-    let blocks_len = (skip + len).next_multiple_of(BLOCK_LEN);
-    let mut bytes = vec![0_u8; blocks_len + BLOCK_LEN];
-    let padding = bytes.as_ptr().addr().wrapping_neg() % BLOCK_LEN;
-    let blocks = bytes.split_at_mut(padding).1.split_at_mut(blocks_len).0;
-    let at = offset - skip as u64;
-    let read = open(path, OFlags::RDONLY)
-        .and_then(|file| rustix::io::retry_on_intr(|| rustix::io::pread(&file, &mut *blocks, at)));
+/// Like `read_at` on the file that is at `path` now, but bypasses the page cache if the file system supports that.
+pub(super) fn read(buffers: &Buffers, path: &Path, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+    let bytes = match open(path, OFlags::RDONLY) {
+        Ok(file) => Blocks::around(offset, len).read_and_copy(&file, buffers)?,
+        Err(error) if is_unsupported(&error) => None,
+        Err(error) => return Err(error),
+    };
+    bytes.map_or_else(|| read_at(&File::open(path)?, offset, len), Ok)
+}
+
+/// Returns the number of bytes that one call has read, or 0 if direct I/O is refused.
+fn read_blocks(file: &File, offset: u64, blocks: &mut [u8]) -> io::Result<usize> {
+    let read = rustix::io::retry_on_intr(|| rustix::io::pread(file, &mut *blocks, offset));
     match read.map_err(io::Error::from) {
-        Ok(read) if read >= skip + len => {
-            bytes.truncate(padding + skip + len);
-            bytes.drain(..padding + skip);
-            Ok(bytes)
-        }
-        Err(error) if !is_unsupported(&error) => Err(error),
-        // A normal read shows whether a short read has reached the end of the file or a bad sector.
-        Ok(_) | Err(_) => read_at(&File::open(path)?, offset, len),
+        Err(error) if is_unsupported(&error) => Ok(0),
+        read => read,
     }
 }
 
 /// Whether the file system has no direct I/O, or the device has larger blocks.
-fn is_unsupported(error: &io::Error) -> bool {
+pub(super) fn is_unsupported(error: &io::Error) -> bool {
     matches!(
         Errno::from_io_error(error),
         Some(Errno::INVAL | Errno::OPNOTSUPP)
     )
 }
 
-fn open(path: &Path, access: OFlags) -> Result<File, Errno> {
-    rustix::fs::open(
-        path,
-        access | OFlags::DIRECT | OFlags::CLOEXEC,
-        Mode::empty(),
-    )
-    .map(File::from)
+/// Opens a file for direct I/O.
+pub(super) fn open(path: &Path, access: OFlags) -> io::Result<File> {
+    let flags = access | OFlags::DIRECT | OFlags::CLOEXEC;
+    Ok(rustix::fs::open(path, flags, Mode::empty())?.into())
 }
 
 fn offset_within(offset: u64, unit_len: usize) -> usize {
@@ -183,16 +212,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn read_may_be_longer_than_a_buffer() {
+    fn all_kinds_of_reads_return_the_range_unless_it_exceeds_the_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let content = (0..=250).collect::<Vec<u8>>().repeat(20_000);
         std::fs::write(file.path(), &content).unwrap();
-        for (from, len) in [(0, 4 << 20), (4160, 2 << 20), (64, content.len() - 64)] {
-            let bytes = read(&Buffers::new(1), file.path(), from as u64, len).unwrap();
-            assert!(bytes == content[from..from + len]);
-            assert!(read_in_one_call(file.path(), from as u64, len).unwrap() == bytes);
+        // On a file system without `O_DIRECT`, the test still covers the arithmetic.
+        let direct = open(file.path(), OFlags::RDONLY).unwrap_or_else(|_| file.reopen().unwrap());
+        let buffers = Buffers::new(1);
+        let end = content.len();
+        for (from, len) in [
+            (0, 4 << 20),
+            (4160, 2 << 20),
+            (4032, (1 << 20) + 320),
+            (64, end - 64),
+            (64, end),
+            (end - 5000, 5000),
+            (end - 5000, 5001),
+        ] {
+            let bytes = read(&buffers, file.path(), from as u64, len).unwrap();
+            assert!(bytes == content[from..end.min(from + len)]);
+            let blocks = Blocks::around(from as u64, len);
+            let expected = content.get(from..from + len);
+            assert!(blocks.read(&direct, &buffers).unwrap().as_deref() == expected);
+            assert!(blocks.read_in_one_call(&direct).unwrap().as_deref() == expected);
         }
-        assert!(read_in_one_call(file.path(), 64, content.len()).unwrap() == content[64..]);
     }
 
     proptest! {

@@ -14,22 +14,23 @@
 //! ```
 
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, IoSlice, Write};
+use std::io::{self, IoSlice, IoSliceMut, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use cairn_runtime::Mutex;
+use bytes::Bytes;
+use cairn_runtime::buffer_pool::{BUFFER_LEN, PooledBuffer};
 use cairn_types::id::DiskId;
 use rustix::buffer::spare_capacity;
 use rustix::fs::{Advice, FallocateFlags, FlockOperation, Mode, OFlags, StatVfsMountFlags};
-use rustix::io::Errno;
+use rustix::io::{Errno, ReadWriteFlags};
 
-use super::direct::{self, BLOCK_LEN, Buffers, DirectAppender};
+use super::direct::{self, BLOCK_LEN, Blocks, Buffers, DirectAppender};
 use super::index_location::{Folder, INDEX, IndexLocation};
+use super::open_files::{Access, OpenFile, OpenFiles};
 use super::{Disk, PROBE_FILE, SegmentFile, Space, is_full};
 use crate::resources::{BUFFERS_MIN, DiskResources};
 
@@ -69,20 +70,11 @@ pub struct PosixDisk {
     /// Whether long writes, and long reads of rarely read cells, bypass the page cache.
     has_direct_io: bool,
     buffers: Buffers,
-    open_files: Mutex<OpenFiles>,
-    open_files_max: usize,
+    open_files: OpenFiles,
     /// Whether the last attempt to create a file found no room. A file system without free inodes has free bytes.
     refuses_files: AtomicBool,
     /// Holds the lock on the directory while the disk is open.
     handle: File,
-}
-
-#[derive(Debug, Default)]
-struct OpenFiles {
-    /// Open files by segment number. Each is stored with the value that the counter `uses` had at its last
-    /// use.
-    by_segment: HashMap<u32, (Arc<File>, u64)>,
-    uses: u64,
 }
 
 /// Reason why a directory cannot be used as a disk.
@@ -137,11 +129,10 @@ impl PosixDisk {
             segments_dir: dir.join("segments"),
             index_dir: dir.join(INDEX),
             index_folder: OnceLock::new(),
-            open_files_max: OPEN_FILES_MAX,
             preallocates: !is_on_tmpfs(dir),
             has_direct_io: direct::is_suitable(dir),
             buffers: Buffers::new(BUFFERS_MIN),
-            open_files: Mutex::default(),
+            open_files: OpenFiles::new(OPEN_FILES_MAX),
             refuses_files: AtomicBool::default(),
             handle,
         }
@@ -149,7 +140,7 @@ impl PosixDisk {
 
     /// Sets the numbers of open files and of buffers that the disk keeps.
     pub(crate) fn set_limits(&mut self, resources: &DiskResources) {
-        self.open_files_max = resources.open_segments();
+        self.open_files = OpenFiles::new(resources.open_segments());
         self.buffers = Buffers::new(resources.buffers);
     }
 
@@ -218,25 +209,34 @@ impl PosixDisk {
         self.segments_dir.join(format!("{segment:08}.seg"))
     }
 
-    fn file(&self, segment: u32) -> io::Result<Arc<File>> {
-        let mut open = self.open_files.lock();
-        open.uses += 1;
-        let now = open.uses;
-        if let Some((file, used)) = open.by_segment.get_mut(&segment) {
-            *used = now;
-            return Ok(Arc::clone(file));
+    fn open_file(&self, segment: u32, access: Access) -> io::Result<Arc<OpenFile>> {
+        match self.open_files.get(segment, access) {
+            Some(file) => Ok(file),
+            None => self.open_files.open(segment, access, &self.path(segment)),
         }
-        let path = self.path(segment);
-        let file = match OpenOptions::new().read(true).write(true).open(&path) {
-            Err(error) if error.kind() == io::ErrorKind::ReadOnlyFilesystem => File::open(&path)?,
-            opened => opened?,
+    }
+
+    fn cached_file(&self, segment: u32) -> io::Result<Arc<OpenFile>> {
+        self.open_file(segment, Access::Cached)
+    }
+
+    /// Reads a range with `read`, or through the page cache if that yields nothing.
+    fn read_directly(
+        &self,
+        segment: u32,
+        offset: u64,
+        len: usize,
+        read: impl FnOnce(Blocks, &File) -> io::Result<Option<Bytes>>,
+    ) -> io::Result<Bytes> {
+        let opened = self
+            .has_direct_io
+            .then(|| self.open_file(segment, Access::Direct));
+        let bytes = match opened {
+            Some(Ok(open)) => read(Blocks::around(offset, len), &open.file)?,
+            Some(Err(error)) if !direct::is_unsupported(&error) => return Err(error),
+            Some(Err(_)) | None => None,
         };
-        // Readers request all that they need at once, and the next bytes belong to another object. Reading ahead
-        // would cost a further seek. The advice is optional for a file system.
-        let _ = rustix::fs::fadvise(&file, 0, None, Advice::Random);
-        let file = Arc::new(file);
-        open.keep(segment, Arc::clone(&file), self.open_files_max);
-        Ok(file)
+        bytes.map_or_else(|| self.read(segment, offset, len).map(Bytes::from), Ok)
     }
 }
 
@@ -258,22 +258,6 @@ pub(crate) fn space_of(dir: &Path) -> io::Result<Space> {
         capacity_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
         available_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
     })
-}
-
-impl OpenFiles {
-    fn keep(&mut self, segment: u32, file: Arc<File>, limit: usize) {
-        if self.by_segment.len() >= limit {
-            let oldest = self
-                .by_segment
-                .iter()
-                .min_by_key(|(_, (_, used))| *used)
-                .map(|(segment, _)| *segment);
-            if let Some(oldest) = oldest {
-                self.by_segment.remove(&oldest);
-            }
-        }
-        self.by_segment.insert(segment, (file, self.uses));
-    }
 }
 
 impl Disk for PosixDisk {
@@ -309,9 +293,9 @@ impl Disk for PosixDisk {
 
     fn remove_segment(&self, segment: u32) -> io::Result<()> {
         fs::remove_file(self.path(segment))?;
-        // Close the cached file only after the deletion. In the opposite order, a concurrent reader could
-        // reopen the file in between and keep its space in use.
-        self.open_files.lock().by_segment.remove(&segment);
+        // Close the open files only after the deletion. In the opposite order, a concurrent reader could
+        // reopen one in between and keep its space in use.
+        self.open_files.close(segment);
         sync_dir(&self.segments_dir)
     }
 
@@ -326,30 +310,44 @@ impl Disk for PosixDisk {
     }
 
     fn read(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        read_at(&*self.file(segment)?, offset, len)
+        read_at(&self.cached_file(segment)?.file, offset, len)
     }
 
     fn read_medium(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
         direct::read(&self.buffers, &self.path(segment), offset, len)
     }
 
-    fn read_once(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        if self.has_direct_io {
-            return self.read_medium(segment, offset, len);
-        }
-        self.read(segment, offset, len)
+    fn read_once(&self, segment: u32, offset: u64, len: usize) -> io::Result<Bytes> {
+        self.read_directly(segment, offset, len, |blocks, file| {
+            blocks.read(file, &self.buffers)
+        })
     }
 
-    fn read_in_one_pass(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        if self.has_direct_io {
-            return direct::read_in_one_call(&self.path(segment), offset, len);
+    fn read_in_one_pass(&self, segment: u32, offset: u64, len: usize) -> io::Result<Bytes> {
+        self.read_directly(segment, offset, len, |blocks, file| {
+            blocks.read_in_one_call(file)
+        })
+    }
+
+    fn read_cached(&self, segment: u32, offset: u64, len: usize) -> Option<Bytes> {
+        let open = self.open_files.get(segment, Access::Cached)?;
+        if open.records_access {
+            return None;
         }
-        self.read(segment, offset, len)
+        // A pooled buffer need not be cleared first.
+        if (BLOCK_LEN..=BUFFER_LEN).contains(&len)
+            && let Some(mut buffer) = PooledBuffer::take()
+        {
+            return fill_from_cache(&open.file, offset, buffer.split_at_mut(len).0)
+                .then(|| buffer.freeze(0..len));
+        }
+        let mut bytes = vec![0; len];
+        fill_from_cache(&open.file, offset, &mut bytes).then(|| bytes.into())
     }
 
     fn evict(&self, segment: u32) {
         // An open file would also keep the content of a deleted segment readable.
-        self.open_files.lock().by_segment.remove(&segment);
+        self.open_files.close(segment);
         if let Ok(file) = File::open(self.path(segment)) {
             // The advice is optional for a file system.
             let _ = rustix::fs::fadvise(&file, 0, None, Advice::DontNeed);
@@ -357,19 +355,22 @@ impl Disk for PosixDisk {
     }
 
     fn write(&self, segment: u32, offset: u64, parts: &[&[u8]]) -> io::Result<()> {
-        write_parts(&*self.file(segment)?, offset, parts)
+        write_parts(&self.cached_file(segment)?.file, offset, parts)
     }
 
     fn sync(&self, segment: u32) -> io::Result<()> {
-        Ok(rustix::fs::fdatasync(&self.file(segment)?)?)
+        Ok(rustix::fs::fdatasync(&self.cached_file(segment)?.file)?)
     }
 
     fn truncate(&self, segment: u32, len: u64) -> io::Result<()> {
-        Ok(rustix::fs::ftruncate(&self.file(segment)?, len)?)
+        Ok(rustix::fs::ftruncate(
+            &self.cached_file(segment)?.file,
+            len,
+        )?)
     }
 
     fn punch(&self, segment: u32, offset: u64, len: u64) -> io::Result<()> {
-        punch_hole(&*self.file(segment)?, offset, len)
+        punch_hole(&self.cached_file(segment)?.file, offset, len)
     }
 
     fn read_file(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
@@ -511,6 +512,13 @@ pub(super) fn read_at(file: &File, offset: u64, len: usize) -> io::Result<Vec<u8
     Ok(bytes)
 }
 
+/// Reads from the page cache without waiting for the device. Returns whether that has filled `buffer`.
+fn fill_from_cache(file: &File, offset: u64, buffer: &mut [u8]) -> bool {
+    let len = buffer.len();
+    let buffers = &mut [IoSliceMut::new(buffer)];
+    rustix::io::preadv2(file, buffers, offset, ReadWriteFlags::NOWAIT) == Ok(len)
+}
+
 pub(super) fn punch_hole(file: &File, offset: u64, len: u64) -> io::Result<()> {
     let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
     match rustix::io::retry_on_intr(|| rustix::fs::fallocate(file, flags, offset, len)) {
@@ -617,7 +625,7 @@ mod tests {
     fn segment_writer_has_its_own_file_descriptor() {
         let (_dir, disk) = disk();
         let file = disk.create_segment(1).unwrap();
-        let kept = || disk.open_files.lock().by_segment.len();
+        let kept = || disk.open_files.count();
         file.write(0, &[b"ab"]).unwrap();
         file.sync().unwrap();
         assert_eq!(kept(), 0);
@@ -635,6 +643,20 @@ mod tests {
     }
 
     #[test]
+    fn removal_of_a_segment_closes_the_files_of_both_kinds_of_reads() {
+        let (_dir, disk) = disk();
+        disk.create_segment(1).unwrap();
+        disk.write(1, 0, &[&vec![7; 300_000]]).unwrap();
+        for _ in 0..2 {
+            assert!(disk.read_once(1, 64, 280_000).unwrap() == vec![7; 280_000]);
+            assert_eq!(disk.read_once(1, 299_999, 2).unwrap(), [7][..]);
+        }
+        assert_eq!(disk.open_files.count(), 1 + usize::from(disk.has_direct_io));
+        disk.remove_segment(1).unwrap();
+        assert_eq!(disk.open_files.count(), 0);
+    }
+
+    #[test]
     fn more_segments_than_open_files_are_readable() {
         let (_dir, disk) = disk();
         for segment in 0..300 {
@@ -644,7 +666,7 @@ mod tests {
         for segment in 0..300 {
             assert_eq!(disk.read(segment, 0, 4).unwrap(), segment.to_le_bytes());
         }
-        assert!(disk.open_files.lock().by_segment.len() <= OPEN_FILES_MAX);
+        assert!(disk.open_files.count() <= OPEN_FILES_MAX);
     }
 
     #[test]

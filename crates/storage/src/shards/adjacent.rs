@@ -10,6 +10,7 @@ use futures::{Stream, StreamExt, stream};
 
 use super::collector::RecordRun;
 use super::reader::{self, Finder};
+use super::recent_reads::CacheUse;
 use super::sweep::{GAP_LEN_MAX, read_joined};
 use super::{CellFrames, CellSlice, Core, LocatedShard, ReadError, Shards};
 
@@ -79,7 +80,10 @@ fn read_whole_cells(
             && slice.is_whole(location.data_len)
         {
             let len = location.data_len as usize;
-            bypasses_cache &= core.recent_reads.should_bypass_cache(location, len);
+            bypasses_cache &= core
+                .recent_reads
+                .record(located.cell(slice.stripe), location, len)
+                == CacheUse::Bypass;
             found.push((location, slice.stripe, cell));
         }
     }
@@ -90,7 +94,7 @@ fn read_whole_cells(
         if bypasses_cache {
             reader::measure(core, || core.disk.read_in_one_pass(segment, offset, len))
         } else {
-            reader::measure(core, || core.disk.read(segment, offset, len))
+            reader::measure(core, || Ok(core.disk.read(segment, offset, len)?.into()))
         }
     };
     let records = read_joined(&ranges, GAP_LEN_MAX, &read);

@@ -298,7 +298,7 @@ fn read_headers(core: &Core, rows: &[GarbageRow]) -> Headers {
         end: start + LEN as u64,
     };
     let ranges: Vec<RecordRun> = headers.keys().map(range).collect();
-    let read = |segment, offset, len| core.disk.read(segment, offset, len);
+    let read = |segment, offset, len| Ok(core.disk.read(segment, offset, len)?.into());
     let mut contents = read_joined(&ranges, GAP_LEN_MAX, &read);
     headers.retain(|(segment, _), header| {
         let bytes = contents.next().unwrap_or_default();

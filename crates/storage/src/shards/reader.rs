@@ -12,6 +12,7 @@ use cairn_runtime::pool::ThreadsClosed;
 use cairn_types::id::BlobId;
 
 use super::damage::CellId;
+use super::recent_reads::CacheUse;
 use super::{Core, OutOfService, scrub};
 use crate::index::rows::{CellLocation, ShardRow};
 use crate::record::{HEADER_LEN, Header};
@@ -256,7 +257,9 @@ pub(super) fn read_as(
         }
         let range = DataRange::new(slice, location.data_len)?;
         let cell = located.cell(slice.stripe);
-        let cause = match range.read(finder, core, &located, location) {
+        let expected = ExpectedCell { cell, location };
+        let read_at = |offset, len| expected.read_at(finder, core, offset, len);
+        let cause = match range.read(core, &expected, read_at) {
             Ok(Ok(frames)) if check == FrameCheck::Tags && !core.damaged.contains(cell) => {
                 return Ok(frames);
             }
@@ -295,11 +298,34 @@ pub(super) fn read_as(
     Err(ReadError::Missing)
 }
 
-/// Runs a read of the disk for a request, and counts it in the metrics.
-pub(super) fn measure(
+/// Reads and verifies frames of a cell that an earlier read has left in the page cache, without waiting for the device
+/// or the index. Returns `None` for any obstacle, and leaves it to `read_as` to find the cause.
+///
+/// The cell may have moved since that read. Its header, and then its hashes or tags, show that.
+pub(super) fn read_cached(
+    check: FrameCheck,
     core: &Core,
-    read: impl FnOnce() -> io::Result<Vec<u8>>,
-) -> io::Result<Vec<u8>> {
+    blob: BlobId,
+    shard: u8,
+    slice: CellSlice,
+) -> Option<CellFrames> {
+    let (cell, location) = core.recent_reads.find_cached(blob, shard, slice.stripe)?;
+    if core.check_in_service().is_err() || core.damaged.contains(cell) {
+        return None;
+    }
+    let read_at = |offset, len| {
+        let bytes = core.disk.read_cached(location.segment, offset, len);
+        bytes.ok_or(io::ErrorKind::WouldBlock.into())
+    };
+    let range = DataRange::new(slice, location.data_len).ok()?;
+    let expected = ExpectedCell { cell, location };
+    let frames = range.read(core, &expected, read_at).ok()?.ok()?;
+    core.metrics.read_bytes.inc_by(to_u64(frames.data.len()));
+    (check == FrameCheck::Tags || frames.match_hashes(cell)).then_some(frames)
+}
+
+/// Runs a read of the disk for a request, and counts it in the metrics.
+pub(super) fn measure(core: &Core, read: impl FnOnce() -> io::Result<Bytes>) -> io::Result<Bytes> {
     let _timer = Timer::start(&core.metrics.read_seconds);
     let bytes = read()?;
     core.metrics.read_bytes.inc_by(to_u64(bytes.len()));
@@ -408,33 +434,16 @@ impl DataRange {
     /// record, or if the record is cut off or has a damaged header.
     fn read(
         &self,
-        finder: Finder,
         core: &Core,
-        located: &LocatedShard,
-        location: CellLocation,
+        expected: &ExpectedCell,
+        read_at: impl Fn(u64, usize) -> io::Result<Bytes>,
     ) -> io::Result<Result<CellFrames, Cause>> {
-        let disk = &core.disk;
-        let segment = location.segment;
-        let read_at = |offset, len| {
-            if finder == Finder::Scrub {
-                return disk.read_medium(segment, offset, len);
-            }
-            if core.recent_reads.should_bypass_cache(location, len) {
-                measure(core, || disk.read_once(segment, offset, len))
-            } else {
-                measure(core, || disk.read(segment, offset, len))
-            }
-        };
-        let stripe = self.slice.stripe;
-        let expected = ExpectedCell {
-            cell: located.cell(stripe),
-            location,
-        };
+        let location = expected.location;
         let data_start = HEADER_LEN + expected.table_len();
         let offset = u64::from(location.offset);
         let is_single_read = self.from <= SINGLE_READ_SKIP_MAX;
         let first_len = data_start + if is_single_read { self.to } else { 0 };
-        let first = Bytes::from(read_at(offset, first_len)?);
+        let first = read_at(offset, first_len)?;
         if first.len() < first_len {
             return Ok(Err(Cause::Missing));
         }
@@ -445,13 +454,13 @@ impl DataRange {
             subslice(&first, data_start + self.from, data_start + self.to)
         } else {
             let at = offset + to_u64(data_start + self.from);
-            Bytes::from(read_at(at, self.to - self.from)?)
+            read_at(at, self.to - self.from)?
         };
         if data.len() != self.to - self.from {
             return Ok(Err(Cause::Missing));
         }
         Ok(Ok(CellFrames {
-            stripe,
+            stripe: self.slice.stripe,
             first_frame: self.slice.first_frame,
             data,
             hashes: self.hashes(&table),
@@ -470,6 +479,19 @@ impl ExpectedCell {
     fn table_len(&self) -> usize {
         let cell_len = usize::try_from(self.location.data_len).expect("32 bits fit");
         cell_len.div_ceil(FRAME_LEN) * 16
+    }
+
+    /// Reads bytes of the record at an offset in its segment.
+    fn read_at(&self, finder: Finder, core: &Core, offset: u64, len: usize) -> io::Result<Bytes> {
+        let disk = &core.disk;
+        let segment = self.location.segment;
+        if finder == Finder::Scrub {
+            return Ok(disk.read_medium(segment, offset, len)?.into());
+        }
+        match core.recent_reads.record(self.cell, self.location, len) {
+            CacheUse::Bypass => measure(core, || disk.read_once(segment, offset, len)),
+            CacheUse::Fill => measure(core, || Ok(disk.read(segment, offset, len)?.into())),
+        }
     }
 
     /// Returns the frame hashes if the header is valid and belongs to this cell.

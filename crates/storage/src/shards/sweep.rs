@@ -49,7 +49,7 @@ impl Shards {
 pub(super) fn read_joined<'a>(
     ranges: &'a [RecordRun],
     gap_len: u64,
-    read: &'a dyn Fn(u32, u64, usize) -> io::Result<Vec<u8>>,
+    read: &'a dyn Fn(u32, u64, usize) -> io::Result<Bytes>,
 ) -> impl Iterator<Item = Bytes> + 'a {
     let mut bytes = Bytes::new();
     let mut start = 0;
@@ -63,9 +63,7 @@ pub(super) fn read_joined<'a>(
                 .take_while(|next| joined.join(**next, gap_len))
                 .count();
             start = joined.start;
-            bytes = read(joined.segment, start, to_usize(joined.end - start))
-                .unwrap_or_default()
-                .into();
+            bytes = read(joined.segment, start, to_usize(joined.end - start)).unwrap_or_default();
         }
         reader::subslice(
             &bytes,

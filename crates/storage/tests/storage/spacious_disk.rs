@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use cairn_storage::disk::posix::PosixDisk;
 use cairn_storage::disk::{Disk, SegmentFile, Space};
 
@@ -44,7 +45,7 @@ impl Disk for SpaciousDisk {
         allocated_bytes(segment: u32) -> io::Result<u64>;
         read(segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>>;
         read_medium(segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>>;
-        read_once(segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>>;
+        read_once(segment: u32, offset: u64, len: usize) -> io::Result<Bytes>;
         evict(segment: u32);
         write(segment: u32, offset: u64, parts: &[&[u8]]) -> io::Result<()>;
         sync(segment: u32) -> io::Result<()>;

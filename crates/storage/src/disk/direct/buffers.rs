@@ -1,4 +1,4 @@
-//! Aligned buffers for direct I/O.
+//! Aligned buffers that a disk uses for the duration of one direct write or read.
 //!
 //! Long buffers lie on a huge page, which the device sees as one range of memory. Scattered over 256 small pages,
 //! the same write took 1.7 times as long on a virtual disk.
@@ -7,10 +7,8 @@ use std::io;
 use std::sync::Arc;
 
 use cairn_runtime::Mutex;
+use cairn_runtime::huge_pages::{self, HUGE_PAGE_LEN};
 use memmap2::{Advice, MmapMut};
-
-/// Length in bytes of the buffers that are kept for later.
-pub(crate) const HUGE_PAGE_LEN: usize = 2 * 1024 * 1024;
 
 /// Length in bytes from which a buffer lies on a huge page.
 const LONG_LEN_MIN: usize = 128 * 1024;
@@ -67,7 +65,7 @@ impl HugePage {
     fn new() -> io::Result<Self> {
         let mut page = Self(MmapMut::map_anon(2 * HUGE_PAGE_LEN)?);
         let _ = page.0.advise(Advice::HugePage);
-        cairn_runtime::huge_pages::populate(page.bytes());
+        huge_pages::populate(page.bytes());
         Ok(page)
     }
 

@@ -83,7 +83,7 @@ impl Plan {
             .iter()
             .map(|(location, _)| (*location).into())
             .collect();
-        let read = |segment, offset, len| core.disk.read_medium(segment, offset, len);
+        let read = |segment, offset, len| Ok(core.disk.read_medium(segment, offset, len)?.into());
         for ((location, cell), record) in
             cells
                 .into_iter()
