@@ -3,6 +3,7 @@
 import bisect
 import enum
 import json
+import mmap
 import os
 import select
 import subprocess
@@ -219,6 +220,18 @@ def loopback_bytes() -> int:
     return int(interfaces["lo"].split()[0])
 
 
+def touch_free_memory(byte_count: int) -> None:
+    """Uses memory once and frees it, so that the page cache gets pages that are ready.
+
+    The host of a virtual machine may take back free pages. Their first use then costs several times as much as a copy,
+    which would be charged only to a server that fills the page cache.
+    """
+    with mmap.mmap(-1, byte_count, flags=mmap.MAP_PRIVATE) as memory:
+        memory.madvise(mmap.MADV_HUGEPAGE)
+        for offset in range(0, byte_count, mmap.PAGESIZE):
+            memory[offset] = 1
+
+
 def run_tool(command: list[str | Path | int], server: Server) -> ToolRun:
     keys = ["--access-key", server.access_key, "--secret-key", server.secret_key]
     switches = server.context_switches()
@@ -335,6 +348,7 @@ class CairnBench:
         self.write_once(server, "get-64m-warm")
         server.restart()
         server.evict_files()
+        touch_free_memory(2 * WORKLOADS[name].objects * WORKLOADS[name].object_bytes)
         # Other objects bear the costs of a new process, such as the first use of its memory.
         self.read(server, "get-64m-warm", "--count", WORKLOADS[name].clients)
         return self.read(server, name, "--count", WORKLOADS[name].objects)
