@@ -15,7 +15,7 @@ use hyper_rustls::HttpsConnector;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
-use tokio_rustls::rustls::crypto::ring::{cipher_suite, default_provider};
+use tokio_rustls::rustls::crypto::ring::{self as ring_provider, cipher_suite};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
@@ -371,7 +371,11 @@ pub fn part_element(number: u32, etag: &str) -> String {
 
 /// Creates a pool of HTTP/1.1 connections. Its TLS has only one cipher, so that all servers do the same work.
 fn new_pool(roots: RootCertStore) -> Pool {
-    let mut provider = default_provider();
+    #[expect(
+        deprecated,
+        reason = "the server uses ring too, and has no post-quantum algorithms"
+    )]
+    let mut provider = ring_provider::default_provider();
     provider.cipher_suites = vec![cipher_suite::TLS13_AES_128_GCM_SHA256];
     let tls = ClientConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()
