@@ -84,8 +84,15 @@ impl SettingsView {
 impl NodeViews {
     /// Returns the nodes that have a view.
     pub fn known(&self) -> impl Iterator<Item = (&str, &SettingsView)> {
-        let nodes = self.0.iter();
+        let nodes = self.by_name();
         nodes.filter_map(|(node, view)| Some((node.as_str(), view.as_ref()?)))
+    }
+
+    /// Returns all nodes in the order of their names. They are collected in the order of their ids, which are random.
+    fn by_name(&self) -> impl Iterator<Item = &(String, Option<SettingsView>)> {
+        let mut nodes: Vec<_> = self.0.iter().collect();
+        nodes.sort_by_key(|(node, _)| name_order(node));
+        nodes.into_iter()
     }
 
     /// Whether all nodes have responded, and have the same pins in an area as `own`.
@@ -121,10 +128,7 @@ impl NodeViews {
     fn describe(&self, name: &str) -> String {
         let mut groups: Vec<(String, Vec<String>)> = Vec::new();
         let mut fingerprints = Vec::new();
-        // The nodes come in the order of their ids, which are random.
-        let mut nodes: Vec<_> = self.0.iter().collect();
-        nodes.sort_by_key(|(node, _)| name_order(node));
-        for (node, view) in nodes {
+        for (node, view) in self.by_name() {
             let (value, place) = match view.as_ref().map(|view| view.pins.get(name)) {
                 None => ("unknown".to_owned(), node.clone()),
                 Some(None) => ("not set".to_owned(), node.clone()),

@@ -1,6 +1,7 @@
 //! Queries the metadata nodes for their replicas, and the root group for the chosen voters.
 
 use cairn_admin_api::status::STATUS_TIMEOUT;
+use cairn_admin_api::units::name_order;
 use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{MetaClient, WorkRecords};
 use cairn_types::cluster::ChosenVoters;
@@ -17,9 +18,11 @@ pub fn query_meta_nodes<'a>(
     layout: &'a Layout,
 ) -> BoxFuture<'a, MetadataReport> {
     Box::pin(async move {
-        let on_record = &layout.topology().meta_nodes;
+        // Findings list the nodes in this order, and that of their ids is random.
+        let mut on_record: Vec<_> = layout.topology().meta_nodes.iter().collect();
+        on_record.sort_by_key(|row| name_order(&row.name));
         let mut nodes: Vec<_> = on_record
-            .iter()
+            .into_iter()
             .map(|row| (row.id, Some(row.clone())))
             .collect();
         if nodes.is_empty() {
