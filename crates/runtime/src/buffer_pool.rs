@@ -41,15 +41,11 @@ enum Owner {
 struct Pool {
     /// Address of the first buffer. The others follow without gaps.
     start: usize,
-    spare: Mutex<SpareBuffers>,
+    returned: Mutex<Vec<&'static mut [u8]>>,
+    /// Memory that was never touched.
+    unused: Mutex<&'static mut [u8]>,
     /// For each buffer, its owner while it is shared as `Bytes`.
     shared: Vec<Mutex<Weak<PooledBuffer>>>,
-}
-
-struct SpareBuffers {
-    returned: Vec<&'static mut [u8]>,
-    /// Memory that was never touched.
-    unused: &'static mut [u8],
 }
 
 struct SharedBuffer(Arc<PooledBuffer>);
@@ -63,6 +59,11 @@ impl PooledBuffer {
             Pool::new(usize::try_from(len).ok()? / BUFFER_LEN)
         };
         (*POOL.get_or_init(create))?.take()
+    }
+
+    /// Like `take`, but only for a buffer that has its memory already. Does not block.
+    pub fn take_returned() -> Option<Self> {
+        (*POOL.get()?)?.take_returned()
     }
 
     /// Returns a range of the buffer without a copy. The buffer returns to the pool with the last clone or slice.
@@ -105,21 +106,22 @@ impl Pool {
         let unused = memory.get_mut(padding..padding + len)?;
         Some(Box::leak(Box::new(Self {
             start: unused.as_ptr().addr(),
-            spare: Mutex::new(SpareBuffers {
-                returned: Vec::new(),
-                unused,
-            }),
+            returned: Mutex::default(),
+            unused: Mutex::new(unused),
             shared: (0..count).map(|_| Mutex::default()).collect(),
         })))
     }
 
+    fn take_returned(&'static self) -> Option<PooledBuffer> {
+        let memory = self.returned.lock().pop()?;
+        Some(PooledBuffer { memory, pool: self })
+    }
+
     fn take(&'static self) -> Option<PooledBuffer> {
-        let mut spare = self.spare.lock();
-        if let Some(memory) = spare.returned.pop() {
-            return Some(PooledBuffer { memory, pool: self });
+        if let Some(buffer) = self.take_returned() {
+            return Some(buffer);
         }
-        let memory = spare.unused.split_off_mut(..BUFFER_LEN)?;
-        drop(spare);
+        let memory = self.unused.lock().split_off_mut(..BUFFER_LEN)?;
         huge_pages::populate(memory);
         Some(PooledBuffer { memory, pool: self })
     }
@@ -164,7 +166,7 @@ impl DerefMut for PooledBuffer {
 impl Drop for PooledBuffer {
     fn drop(&mut self) {
         let memory = std::mem::take(&mut self.memory);
-        self.pool.spare.lock().returned.push(memory);
+        self.pool.returned.lock().push(memory);
     }
 }
 
@@ -202,6 +204,7 @@ mod tests {
     #[test]
     fn buffers_are_aligned_and_return_with_their_last_slice() {
         let pool = Pool::new(3).unwrap();
+        assert!(pool.take_returned().is_none());
         let mut buffers: Vec<_> = std::iter::from_fn(|| pool.take()).collect();
         assert_eq!(buffers.len(), 3);
         for buffer in &buffers {
@@ -211,7 +214,7 @@ mod tests {
         let slice = buffers.pop().unwrap().freeze(0..10).slice(2..4);
         assert!(pool.take().is_none());
         drop(slice);
-        assert!(pool.take().is_some());
+        assert!(pool.take_returned().is_some());
     }
 
     #[test]

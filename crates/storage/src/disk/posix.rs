@@ -336,7 +336,7 @@ impl Disk for PosixDisk {
         }
         // A pooled buffer need not be cleared first.
         if (BLOCK_LEN..=BUFFER_LEN).contains(&len)
-            && let Some(mut buffer) = PooledBuffer::take()
+            && let Some(mut buffer) = PooledBuffer::take_returned()
         {
             return fill_from_cache(&open.file, offset, buffer.split_at_mut(len).0)
                 .then(|| buffer.freeze(0..len));

@@ -58,25 +58,33 @@ fn read_slices(
     check: FrameCheck,
 ) -> Vec<Result<CellFrames, ReadError>> {
     let read_alone = |slice| reader::read_as(Finder::Read, check, core, located, slice);
-    let cells = read_whole_cells(core, located, slices).into_iter();
+    // A joined read of cached cells would save no seek, but cost a copy.
+    let read_cached = |slice: &CellSlice| {
+        let cell = located.cell(slice.stripe);
+        reader::read_cached(check, core, cell.blob, cell.shard, *slice)
+    };
+    let mut cells: Vec<_> = slices.iter().map(read_cached).collect();
+    read_whole_cells(core, located, slices, &mut cells);
     cells
+        .into_iter()
         .zip(slices)
         .map(|(cell, slice)| cell.map_or_else(|| read_alone(*slice), Ok))
         .collect()
 }
 
-/// Reads and verifies the slices that are whole cells, in the order of the disk. Returns `None` for each other slice,
-/// and for a cell that is not intact. Records no damage.
+/// Fills the empty entries of `cells` whose slices are whole, intact cells. Reads them in the order of the disk, and
+/// records no damage.
 fn read_whole_cells(
     core: &Core,
     located: &LocatedShard,
     slices: &[CellSlice],
-) -> Vec<Option<CellFrames>> {
-    let mut cells = vec![None; slices.len()];
+    cells: &mut [Option<CellFrames>],
+) {
     let mut found = Vec::new();
     let mut bypasses_cache = true;
-    for (slice, cell) in slices.iter().zip(&mut cells) {
-        if let Ok(location) = located.location(slice.stripe)
+    for (slice, cell) in slices.iter().zip(cells) {
+        if cell.is_none()
+            && let Ok(location) = located.location(slice.stripe)
             && slice.is_whole(location.data_len)
         {
             let len = location.data_len as usize;
@@ -103,5 +111,4 @@ fn read_whole_cells(
         let record = Bytes::copy_from_slice(&record);
         *cell = reader::verify_record(core, located.cell(stripe), location, &record);
     }
-    cells
 }

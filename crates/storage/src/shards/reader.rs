@@ -314,17 +314,18 @@ pub(super) fn read_cached(
         return None;
     }
     let read_at = |offset, len| {
-        let bytes = core.disk.read_cached(location.segment, offset, len);
-        bytes.ok_or(io::ErrorKind::WouldBlock.into())
+        measure(core, || {
+            let bytes = core.disk.read_cached(location.segment, offset, len);
+            bytes.ok_or(io::ErrorKind::WouldBlock.into())
+        })
     };
     let range = DataRange::new(slice, location.data_len).ok()?;
     let expected = ExpectedCell { cell, location };
     let frames = range.read(core, &expected, read_at).ok()?.ok()?;
-    core.metrics.read_bytes.inc_by(to_u64(frames.data.len()));
     (check == FrameCheck::Tags || frames.match_hashes(cell)).then_some(frames)
 }
 
-/// Runs a read of the disk for a request, and counts it in the metrics.
+/// Runs a read of the disk for a request, counts it in the metrics, and postpones the sleep of the disks.
 pub(super) fn measure(core: &Core, read: impl FnOnce() -> io::Result<Bytes>) -> io::Result<Bytes> {
     let _timer = Timer::start(&core.metrics.read_seconds);
     let bytes = read()?;

@@ -194,6 +194,27 @@ async fn adjacent_cells_are_read_with_one_seek_and_damage_counts_only_against_it
 }
 
 #[tokio::test]
+async fn cells_that_are_not_in_the_cache_are_joined_however_often_they_were_read() {
+    let (_home, disk) = new_disk();
+    let store = Store::open(disk.clone());
+    let shard = TestShard::new(blob(0), 0, &[300_000; 2]);
+    store.write(&shard).await.unwrap();
+    for _ in 0..3 {
+        let slices = [1, 0].map(|stripe| CellSlice {
+            stripe,
+            first_frame: 0,
+            frame_count: 0,
+        });
+        disk.take_cost();
+        let shards = Arc::clone(&store.shards);
+        let results = shards.read_slices(shard.blob, 0, slices.into(), FrameCheck::Tags);
+        let cells: Vec<_> = results.map(|result| result.unwrap().data).collect().await;
+        assert!(cells.iter().eq(shard.cells.iter().rev()));
+        assert_eq!(disk.take_cost().seeks, 1);
+    }
+}
+
+#[tokio::test]
 async fn shards_that_were_deleted_in_any_order_are_freed_together() {
     let (_home, disk) = new_disk();
     let store = Store::open(disk.clone());
