@@ -308,9 +308,9 @@ impl RangeReader {
                 *self.cached_len.get_or_insert(0) += len;
                 continue;
             }
-            // The short last stripe of a cached part is an ordinary read, so one such read starts no read-ahead.
-            let reads_ahead = self.cached_len.take().is_none();
             self.start_next_read().await?;
+            // The short last stripe of a cached blob is an ordinary read, and the next blob is probably cached too.
+            let reads_ahead = self.cached_len.take().is_none() || !self.plan.is_between_sections();
             if reads_ahead {
                 self.read_ahead();
             }

@@ -289,6 +289,11 @@ impl ReadPlan {
         self.offset = first_offset(&self.sections, self.section) + self.delivered_len;
     }
 
+    /// Returns whether the position is at the start of a section, or at the end.
+    pub(super) fn is_between_sections(&self) -> bool {
+        self.offset == first_offset(&self.sections, self.section)
+    }
+
     /// Returns whether any of the bytes are stored on disks.
     pub(crate) fn has_blobs(&self) -> bool {
         let mut sections = self.sections.iter();
