@@ -53,7 +53,7 @@ def find_a_fault(page: Page, cluster: Cluster) -> None:
     expect(sentence).to_be_visible()
     page.goto("nodes")
     page.emulate_media(color_scheme="dark")
-    save(page, "nodes", 650)
+    save(page, "nodes", 820)
     page.emulate_media(color_scheme="light")
     sentence.click()
     for text in ("Waiting until", "Effects:"):
