@@ -1,5 +1,5 @@
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,6 +22,7 @@ use cairn_types::object::{Content, NewPart, NewUpload, ObjectHeaders};
 use cairn_types::settings::{Document, DocumentKind, SettingChange};
 use futures::future::join_all;
 use tokio::sync::RwLock;
+use tokio::task::unconstrained;
 use tonic::Request;
 use tonic::service::Interceptor;
 
@@ -157,6 +158,45 @@ async fn long_commands_do_not_block_other_groups() {
         thread.join().unwrap();
     }
     drop(root);
+    meta.shutdown().await;
+}
+
+#[tokio::test]
+async fn proposals_that_wait_together_share_syncs() {
+    let dir = tempfile::tempdir().unwrap();
+    let metrics = Metrics::new();
+    let tasks = Tasks::new();
+    let opening = Meta::open(config(dir.path()), SystemClock::shared(), &tasks, &metrics);
+    let meta = opening.await.unwrap();
+    genesis(&meta).await.unwrap();
+    change(&meta, DataMutation::RunCleanup).await;
+    // Raft's threads are held, because proposals that arrive more slowly than a sync takes rightly get one each.
+    let raft = meta.running.lock().await.as_ref().unwrap().runtime.handle();
+    let threads = raft.metrics().num_workers();
+    let barrier = Arc::new(Barrier::new(threads + 1));
+    for _ in 0..threads {
+        let barrier = Arc::clone(&barrier);
+        raft.spawn(async move {
+            barrier.wait();
+            barrier.wait();
+        });
+    }
+    barrier.wait();
+    let syncs = metrics.counter("cairn_raft_log_syncs_total", &[]);
+    let before = syncs.get();
+    let proposal = || Box::pin(unconstrained(change(&meta, DataMutation::RunCleanup)));
+    let mut proposals: Vec<_> = std::iter::repeat_with(proposal).take(64).collect();
+    let mut pending = 0;
+    for proposal in &mut proposals {
+        pending += usize::from(futures::poll!(proposal).is_pending());
+    }
+
+    barrier.wait();
+
+    assert_eq!(pending, 64);
+    join_all(proposals).await;
+    let syncs = syncs.get() - before;
+    assert!(syncs <= 8, "{syncs} syncs for 64 proposals");
     meta.shutdown().await;
 }
 

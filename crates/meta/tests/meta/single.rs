@@ -168,10 +168,9 @@ async fn mutations_before_genesis_and_after_shutdown_are_refused() {
 }
 
 #[tokio::test]
-async fn concurrent_mutations_share_syncs() {
+async fn concurrent_mutations_write_the_watermark_only_once_per_interval() {
     let dir = tempfile::tempdir().unwrap();
     let node = single(dir.path()).await;
-    let before = node.count("cairn_raft_log_syncs_total");
     let watermarks = node.count("cairn_watermark_syncs_total");
     let begun = Stopwatch::start();
     let clients = (0..64).map(|n| {
@@ -188,11 +187,8 @@ async fn concurrent_mutations_share_syncs() {
         }
     });
     futures::future::join_all(clients).await;
-    let syncs = node.count("cairn_raft_log_syncs_total") - before;
-    let took = begun.elapsed();
-    eprintln!("1,024 puts by 64 clients: {syncs} syncs, {took:?}");
-    assert!(syncs * 10 <= 1024 * 3, "{syncs} syncs for 1,024 puts");
     let watermarks = node.count("cairn_watermark_syncs_total") - watermarks;
+    let took = begun.elapsed();
     let intervals = u64::try_from(took.as_millis()).unwrap() / 100;
     assert!(watermarks <= intervals + 2, "{watermarks} in {took:?}");
     node.stop().await;
