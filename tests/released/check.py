@@ -44,6 +44,8 @@ UPLOADS_WITHOUT_ALGORITHM = ("unfinished", "open-plain")
 # Release whose manifest has the versions in the order of their writes, not in that of a listing.
 UNORDERED_RELEASE = "7e8c088"
 BACKGROUND_TIMEOUT_SECONDS = 60
+# With the default, a store would delete the recorded points a few days after their recording, while they are checked.
+BACKUP_RETENTION = "36500d"
 RESTORED_LAYOUT = ["--meta=1", "--storage=2", "--gateways=1", "--profile=1+1", "--no-tls"]
 
 
@@ -292,12 +294,17 @@ def check_restore(binary: Path, manifest: Json, release: Path, scratch: Path, na
         yield from differences(0, server.stop(), f"exit code on the {name} backup")
 
 
+def backup_options(backup: Path) -> list[str]:
+    """Returns the options of `deploy/local/cluster up` for a cluster with this backup."""
+    return [f"--set=backup.destination={backup}", f"--set=backup.retention={BACKUP_RETENTION}"]
+
+
 def check_restore_onto_cluster(binary: Path, manifest: Json, release: Path, scratch: Path) -> Iterator[str]:
     """Restores the newest backup onto a new cluster with another layout, and completes the open uploads there."""
     home = scratch / "restored-cluster"
     home.mkdir()
     shutil.copy(scratch / manifest["cluster"]["master_key_file"], home)
-    layout = [*RESTORED_LAYOUT, f"--set=backup.destination={scratch / manifest['backup']}"]
+    layout = [*RESTORED_LAYOUT, *backup_options(scratch / manifest["backup"])]
     cluster = Cluster(binary, home, layout, manifest["root"])
     restore = cluster.run("restore", "--config", home / "config/meta-1.toml")
     if restore.returncode != 0:
@@ -314,14 +321,16 @@ def check_continued_backup(server: Store, backup: Path) -> Iterator[str]:
     """Adds a point to the release's backup, which must build on the volumes that are there, and drills the old one."""
     released = {path.name for path in backup.glob("*/volumes/*")}
     released_bytes = sum(path.stat().st_size for path in backup.glob("*/packs/*"))
-    released_point = max(path.name for path in backup.glob("*/points/*"))
+    released_points = set(backup.glob("*/points/*"))
     result = server.run("admin", "backup", "verify", "--wait")
     yield from differences(0, result.returncode, f"exit code of a new backup: {result.stdout}{result.stderr}")
     packs = [path for path in backup.glob("*/packs/*") if path.name.split("-")[0] not in released]
     sent_bytes = sum(path.stat().st_size for path in packs)
     if not 0 < sent_bytes < released_bytes / 2:
         yield f"a new backup has sent {sent_bytes} bytes to one of {released_bytes} bytes"
-    drill = server.run("admin", "backup", "drill", released_point, "--json")
+    if deleted := released_points - set(backup.glob("*/points/*")):
+        yield f"a new backup has deleted {len(deleted)} of the release's points"
+    drill = server.run("admin", "backup", "drill", max(path.name for path in released_points), "--json")
     report = json.loads(drill.stdout or "{}")
     if not report.get("read") or report["unreadable"]:
         yield f"the drill of the release's point has failed: {drill.stdout}{drill.stderr}"
@@ -359,7 +368,7 @@ def check_server(binary: Path, manifest: Json, release: Path, scratch: Path) -> 
     backup_variable = manifest.get("backup_variable", "CAIRN_BACKUP_URL")
     if backup:
         yield from check_restore(binary, manifest, release, scratch, "released")
-        server.variables[backup_variable] = backup
+        server.variables |= {backup_variable: backup, "CAIRN_BACKUP_RETENTION": BACKUP_RETENTION}
     for start in ("first start", "second start"):
         with server:
             yield from check_contents(server, manifest, release, start)
@@ -377,7 +386,7 @@ def check_cluster(binary: Path, manifest: Json, release: Path, scratch: Path) ->
     """Restores the backup onto a cluster, opens the recorded nodes, and restores their next backup onto a server."""
     yield from check_restore_onto_cluster(binary, manifest, release, scratch)
     backup = scratch / manifest["backup"]
-    layout = [*manifest["cluster"]["layout"], f"--set=backup.destination={backup}"]
+    layout = [*manifest["cluster"]["layout"], *backup_options(backup)]
     with Cluster(binary, scratch, layout, manifest["root"]) as cluster:
         yield from check_contents(cluster, manifest, release, "cluster")
         yield from check_continued_backup(cluster, backup)
