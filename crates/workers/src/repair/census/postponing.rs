@@ -19,7 +19,7 @@ const RETURN_TIMEOUT: Duration = Duration::from_mins(30);
 /// Interval at which the disks are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Number of rows that are read without waiting: 25 s of CPU time.
+/// Number of rows that are read without waiting: about a minute of CPU time.
 const MAX_PROMPT_ROWS: u64 = 1_000_000;
 
 /// Placement group of which a member is away.
