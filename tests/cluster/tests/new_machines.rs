@@ -75,6 +75,21 @@ fn cluster_is_restored_onto_another_layout_through_interruptions_beside_its_orig
 }
 
 #[test]
+fn restore_notices_a_running_node_that_has_replaced_the_configured_members() {
+    let place = Scratch::new("later-member-place");
+    let (cluster, _) = backed_up_cluster("later-member", place.path());
+    cluster.run(&["add", "meta"]);
+    cluster.admin_stdout(&["node", "remove", "meta-1"]);
+    cluster.control("stop", &["meta-1"]);
+
+    let config = cluster.description().process("meta-2").config.clone();
+    let refused = cairn_restore(place.path(), &["--config".as_ref(), &config]);
+
+    assert_refused(&refused, "runs as a metadata node");
+    cluster.finish(&[]);
+}
+
+#[test]
 fn cluster_is_restored_onto_a_server_and_that_by_a_setting_onto_a_cluster() {
     let scratch = Scratch::new("new-shape-server");
     let [first, second] = ["first", "second"].map(|name| scratch.path().join(name));

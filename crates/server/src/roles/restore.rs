@@ -57,8 +57,16 @@ pub(crate) async fn check_members_are_new(config: &Config) -> Result<()> {
     let tasks = Tasks::new();
     let transport = load_transport(config, &tasks).await;
     tasks.stop();
-    let members = config.members()?.into_iter();
-    let responses = discovery::identify_members(members, &transport?.dialer()).await?;
+    let name = &config.node.name;
+    let mut members = config.members()?;
+    // The setting need not list a node that has joined later.
+    if members.iter().all(|member| member.name != *name) {
+        members.push(Member {
+            name: name.clone(),
+            address: config.node.advertised(),
+        });
+    }
+    let responses = discovery::identify_members(members.into_iter(), &transport?.dialer()).await?;
     for response in &responses {
         let Member { name, address } = &response.member;
         if let Some(cluster) = response.identity.as_ref().and_then(|one| one.cluster) {
@@ -71,7 +79,6 @@ pub(crate) async fn check_members_are_new(config: &Config) -> Result<()> {
             );
         }
     }
-    let name = &config.node.name;
     let mut running = responses.iter().filter(|one| one.identity.is_some());
     ensure!(
         running.all(|one| one.member.name != *name),
