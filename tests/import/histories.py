@@ -16,6 +16,7 @@ from destination import Cairn
 from waiting import wait_until
 
 KILLS = 10
+COUNT_TIMEOUT_SECONDS = 300
 MINIO_SETTINGS = ["lifecycle_configuration", "tagging", "policy"]
 STRONG_PROOFS = {"checksum", "etag", "part_etags"}
 
@@ -72,11 +73,33 @@ def move(source: Client, options: Namespace, settings: list[str], flags: str = "
     return move_applications(source, options, settings, flags, BUCKETS, contents.get("odd_keys", ODD_KEYS))
 
 
+def wait_for_count(cairn: Cairn, source: Client, flags: str) -> None:
+    """Waits until the source's own count, if it has one, no longer includes what was deleted before this call.
+
+    MinIO counts in the background, and gives a count the time of its end. Cairn takes a higher one for hidden keys.
+    """
+
+    def has_caught_up() -> bool:
+        counted[:] = [plan for plan in cairn.run(f"plan {flags}", source, (0, 2))["buckets"] if plan["source_count"]]
+        return all(plan["source_count"]["counted_ms"] > filled_ms and not plan["problems"] for plan in counted)
+
+    counted: list[dict] = []
+    filled_ms = time.time() * 1000
+    wait_until(
+        has_caught_up,
+        "the source has counted its versions",
+        timeout_seconds=COUNT_TIMEOUT_SECONDS,
+        interval_seconds=1,
+        details=lambda: str([(plan["bucket"], plan["source_count"], plan["problems"]) for plan in counted]),
+    )
+
+
 def move_applications(
     source: Client, options: Namespace, settings: list[str], flags: str = "", others=(), odd_keys=ODD_KEYS
 ) -> Counter:
     applications.fill(source, options.versions // 50, settings, odd_keys)
     with Cairn() as cairn:
+        wait_for_count(cairn, source, flags)
         planned = sum(bucket["total"]["versions"] for bucket in cairn.run(f"plan {flags}", source)["buckets"])
         assert not cairn.s3.ok("GET", "").field("Name"), "the plan has created a bucket"
         cairn.run(f"start {flags}", source)
