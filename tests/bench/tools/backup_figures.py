@@ -38,16 +38,21 @@ Lines = Iterator[tuple[str, bool]]
 # Numbers of objects by size.
 MIXED = {8 * KIB: 10_000, 128 * KIB: 4_000, MIB: 974, 8 * MIB: 190, 64 * MIB: 32}
 MOSTLY_SMALL = {8 * KIB: 100_000, 128 * KIB: 1_000, MIB: 100}
-SMALL_AND_BLOBS = {4 * KIB: 150_000, 32 * KIB: 50_000}
+SMALL_AND_BLOBS = {4 * KIB: 300_000, 32 * KIB: 100_000}
 SENT_SHARE_MAX = 0.03
 MEMORY_RATIO_MAX = 1.3
-RESTORING_NODE = "the node that restores"
-# `WINDOW_LEN` of crates/backup/src/restore/job/transfer.rs, and the range of its `pipeline_count`.
-RESTORE_WINDOW_MIB = 32
-RESTORE_PIPELINES_MIN = 4
-RESTORE_PIPELINES_MAX = 32
-# The smallest caches that the metadata can have, which a tenth of the objects already fills.
+RESTORE_COMMAND = "`cairn restore`"
+# `CACHE_LEN` of crates/backup/src/archive/tree/nodes.rs. Each volume of rows adds a window to that cache, so only a
+# store with gigabytes of rows fills it. A ratio does not suit a process that is smaller than its cache.
+RESTORE_CACHE_MIB = 32
+# Part of the objects that the smaller store has. With fewer, its backup and restore end before their fixed buffers are
+# full, and the ratio would show those instead of a growth with the store.
+SMALLER_STORE_SHARE = 1 / 4
+# The smallest caches that the metadata can have, which the smaller store already fills.
 SMALL_CACHES = dataclasses.replace(CLUSTER, meta_nodes=1, settings={"meta.memory_bytes": 32 * MIB})
+# By default, freed pages stay resident for seconds. Their peak depends on the speed and the duration of the work, and
+# would hide what a process holds.
+NO_FREED_PAGES = {"MIMALLOC_PURGE_DELAY": "0"}
 SAMPLE_INTERVAL_SECONDS = 0.02
 
 
@@ -162,48 +167,38 @@ def peaks_of(source: Cluster, objects: list[Object]) -> dict[str, float]:
     """Backs all objects up to a new destination, and restores them. Each measured process is a new one."""
     peaks: dict[str, float] = {}
     with running(SERVER) as destination:
-        begin_backup(source, destination, CAIRN_BACKUP_VERIFY_PERIOD="0")
+        begin_backup(source, destination, CAIRN_BACKUP_VERIFY_PERIOD="0", **NO_FREED_PAGES)
         with sampling(peaks, "the node that backs up", lambda: source.process("meta-1")["pid"]):
             wait_for_point(source, destination)
         source.kill(source.names())
         source.variables = {}
-        with replacement(source, destination) as store:
+        with replacement(source, destination, **NO_FREED_PAGES) as store:
             command, environment = store.restore_command(), store.environment_of("meta-1")
             with (
                 subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL) as process,
-                sampling(peaks, "`cairn restore`", lambda: process.pid),
+                sampling(peaks, RESTORE_COMMAND, lambda: process.pid),
             ):
                 assert process.wait() == 0, "`cairn restore` has failed"
-            with sampling(peaks, RESTORING_NODE, lambda: store.process("meta-1")["pid"]):
+            with sampling(peaks, "the node that restores", lambda: store.process("meta-1")["pid"]):
                 finish_restore(store, objects[0])
             check(store, objects)
     return peaks
 
 
-def restore_growth_max_mib() -> int:
-    """Returns the read-ahead of all pipelines of a restore, by which the node that restores may grow.
-
-    A ratio does not suit that node: the smaller store is back before its fixed buffers are all in use.
-    """
-    pipelines = min(max(len(os.sched_getaffinity(0)), RESTORE_PIPELINES_MIN), RESTORE_PIPELINES_MAX)
-    return pipelines * RESTORE_WINDOW_MIB
-
-
 def memory(options: Namespace) -> Lines:
     objects = objects_of(SMALL_AND_BLOBS, options.scale)
-    tenth = len(objects) // 10
+    count = int(len(objects) * SMALLER_STORE_SHARE)
     with running(SMALL_CACHES) as source:
-        write(source, objects[:tenth])
-        few = peaks_of(source, objects[:tenth])
+        write(source, objects[:count])
+        few = peaks_of(source, objects[:count])
         start(source)
-        write(source, objects[tenth:])
+        write(source, objects[count:])
         many = peaks_of(source, objects)
     for name, peak in few.items():
-        figures = f"{peak:.0f} MiB with {tenth:,} objects, {many[name]:.0f} MiB with {len(objects):,}"
-        if name == RESTORING_NODE:
+        figures = f"{peak:.0f} MiB with {count:,} objects, {many[name]:.0f} MiB with {len(objects):,}"
+        if name == RESTORE_COMMAND:
             growth = many[name] - peak
-            growth_max = restore_growth_max_mib()
-            yield f"{name}: {figures}: {growth:+.0f} MiB (goal {growth_max})", growth <= growth_max
+            yield f"{name}: {figures}: {growth:+.0f} MiB (goal {RESTORE_CACHE_MIB})", growth <= RESTORE_CACHE_MIB
         else:
             ratio = many[name] / peak
             yield f"{name}: {figures}: {ratio:.2f} × (goal {MEMORY_RATIO_MAX})", ratio <= MEMORY_RATIO_MAX

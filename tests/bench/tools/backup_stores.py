@@ -134,13 +134,13 @@ def wait_for_work(store: Cluster, condition: Callable[[], object], description: 
 
 
 @contextlib.contextmanager
-def replacement(source: Cluster, destination: Cluster) -> Iterator[Cluster]:
+def replacement(source: Cluster, destination: Cluster, **variables: str) -> Iterator[Cluster]:
     """Yields empty machines like those of `source`, with its master key and the settings of its backup."""
     with machines(source.shape) as store:
         store.master_key.touch(0o600)
         store.master_key.write_bytes(source.master_key.read_bytes())
         store.write_files()
-        name_destination(store, destination)
+        name_destination(store, destination, **variables)
         yield store
 
 
