@@ -27,6 +27,9 @@ NODES, DISKS_PER_NODE = 8, 2
 SAMPLE_COUNT, READ_COUNT = 300, 2000
 IDLE_SECONDS = 10
 TIMEOUT_SECONDS = 3600
+# Lowest rates, as parts of what one disk transfers in its share. That of a rebuild is lower, because its sources read
+# through the shards of other placement groups.
+SCRUB_GOAL, REBUILD_GOAL = 0.5, 0.4
 
 
 @dataclass
@@ -96,11 +99,11 @@ class Bench:
         print(f"  {'met' if is_met else 'MISSED'}: {text}")
         self.missed += not is_met
 
-    def judge_rate(self, name: str, disk_bytes: float, useful_bytes: float, result: Measurement) -> None:
+    def judge_rate(self, name: str, disk_bytes: float, useful_bytes: float, result: Measurement, goal: float) -> None:
         seconds = result.seconds / self.slowdown
         rate, allowed = disk_bytes / seconds, BYTES_PER_SECOND * self.share / 100
-        text = f"{name} of a disk at {rate / 1e6:.1f} MB/s, {rate / allowed:.2f} of one disk's share (goal: 0.5)"
-        self.judge(text, is_met=rate >= allowed / 2)
+        text = f"{name} of a disk at {rate / 1e6:.1f} MB/s, {rate / allowed:.2f} of one disk's share (goal: {goal})"
+        self.judge(text, is_met=rate >= allowed * goal)
         busy, busiest = result.work.seconds / seconds / len(self.disks), result.busiest_seconds / seconds
         useful = useful_bytes / BYTES_PER_SECOND / result.work.seconds
         print(
@@ -177,7 +180,7 @@ class Bench:
         with self.used_by_a_client(), self.measured("scrub, per object", len(self.keys)) as result:
             self.cluster.admin("scrub", "start", "--wait")
         scrubbed = self.metric("cairn_disk_scrubbed_bytes_total") - before
-        self.judge_rate("scrub", scrubbed / len(self.disks), scrubbed, result)
+        self.judge_rate("scrub", scrubbed / len(self.disks), scrubbed, result, SCRUB_GOAL)
 
     def rebuild(self) -> None:
         names = "cairn_repair_read_bytes_total", "cairn_repair_written_bytes_total"
@@ -192,7 +195,7 @@ class Bench:
             self.cluster.admin("repair", "resume")
             self.wait_until(lambda: self.metric("cairn_repair_rebuilt_shards_total") >= goal, "all is rebuilt")
         read, written = (self.metric(name) - earlier for name, earlier in zip(names, before, strict=True))
-        self.judge_rate("rebuild", written, read + written, result)
+        self.judge_rate("rebuild", written, read + written, result, REBUILD_GOAL)
         self.cluster.wait_until_whole()
 
     def deletions(self) -> None:

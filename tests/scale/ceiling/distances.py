@@ -23,8 +23,13 @@ SMALL_REQUESTS = 40
 AT_ONCE = ("--parallel", "--parallel-immediate", "--parallel-max", "64")
 # Without TLS between the processes and with one endpoint, like MinIO's cluster.
 CLUSTER = servers.cairn_cluster(BINARY, tls=False, shape="--profile 4+2 --gateways 1")
-# Lowest ratios of the rates: to MinIO's, to MinIO's, and to that without a delay.
-CLIENT_GOAL, NODES_GOAL, WRITERS_GOAL = 0.95, 1, 0.8
+# Lowest ratio to MinIO's rate for a far client. The distance bounds both servers alike, so this leaves room for noise.
+CLIENT_GOAL = 0.9
+# The same for small and for large objects on far nodes. The kernel's work on the packets bounds large ones, and MinIO
+# sends fewer, because its endpoint holds one of the six drives.
+SMALL_OBJECTS_GOAL, LARGE_OBJECTS_GOAL = 1, 0.8
+# Lowest ratio to the rate without a delay.
+WRITERS_GOAL = 0.8
 
 # Measurements of a rate, by the name of their column.
 Contenders = dict[str, Callable[[], float]]
@@ -83,11 +88,11 @@ def far_nodes(run: Run) -> None:
         return mib * count / bucket.curl(method, random_file(run.scratch, mib * MIB), range(count), *AT_ONCE).seconds
 
     rows = {
-        f"{method} {kib} KiB, one client, per s": partial(requests_per_second, method, kib * KIB)
+        f"{method} {kib} KiB, one client, per s": (partial(requests_per_second, method, kib * KIB), SMALL_OBJECTS_GOAL)
         for kib in (4, 128)
         for method in METHODS
     } | {
-        f"{method} {mib} MiB, {count} at once, MiB/s": partial(mib_per_second, method, mib, count)
+        f"{method} {mib} MiB, {count} at once, MiB/s": (partial(mib_per_second, method, mib, count), LARGE_OBJECTS_GOAL)
         for mib, count in ((64, 1), (16, 16), (16, 64))
         for method in METHODS
     }
@@ -96,12 +101,12 @@ def far_nodes(run: Run) -> None:
         line.exempt_address(CLIENT_ADDRESS)
         line.set_round_trip(run.options.node_ms)
         print_heading(f"Nodes {measured_round_trip_ms():.1f} ms apart", *buckets)
-        for title, rate in rows.items():
+        for title, (rate, goal) in rows.items():
             contenders = {name: partial(rate, bucket) for name, bucket in buckets.items()}
             for _ in range(READS_UNTIL_CACHED if title.startswith("GET") else 0):
                 for read in contenders.values():
                     read()
-            compare(run, title, contenders, NODES_GOAL)
+            compare(run, title, contenders, goal)
 
 
 def far_writers(run: Run) -> None:

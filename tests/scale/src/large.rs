@@ -21,6 +21,9 @@ pub(crate) const MIB: f64 = 1_048_576.0;
 /// Share of the rates at 200,000 objects that a large store must reach.
 pub(crate) const MIN_RATE_SHARE: f64 = 0.7;
 
+/// Like `MIN_RATE_SHARE`, for GETs. The tables of a large store exceed the cache, so each reads twice as much.
+const MIN_GET_RATE_SHARE: f64 = 0.5;
+
 /// Memory that a process may use besides `meta.memory_bytes`: the limit for an idle server.
 const OTHER_MEMORY_MIB: f64 = 100.0;
 
@@ -110,7 +113,8 @@ pub(crate) fn both<T>(
     Ok([measure(small)?, measure(large)?])
 }
 
-/// Measures GET, LIST and PUT. The large store must reach `share` of the small one's rates.
+/// Measures GET, LIST and PUT. The large store must reach `share` of the small one's rates, or `MIN_GET_RATE_SHARE` of
+/// its GETs if that is less.
 pub(crate) fn measure_requests(
     args: &RunArgs,
     stores: &mut [Store; 2],
@@ -128,10 +132,10 @@ pub(crate) fn measure_requests(
     // The small store grows by at most a quarter.
     let puts = (stores[0].objects / 4).min(50_000).div_ceil(args.rounds);
     let mut rng = Rng::from_seed(random_seed());
-    for (operation, name) in [
-        (Operation::Get, "GET"),
-        (Operation::List, "LIST of 1,000 keys"),
-        (Operation::Put, "PUT"),
+    for (operation, name, share) in [
+        (Operation::Get, "GET", share.min(MIN_GET_RATE_SHARE)),
+        (Operation::List, "LIST of 1,000 keys", share),
+        (Operation::Put, "PUT", share),
     ] {
         let mut turn = |store: &mut Store| {
             if operation == Operation::Put {

@@ -32,6 +32,10 @@ const FEW_ROWS: u64 = 200_000 * ROWS_PER_OBJECT;
 /// Highest allowed ratio of costs, for ten times the rows.
 const MAX_RATIO: f64 = 12.0;
 
+/// Like `MAX_RATIO`, for a census of every row. Its lookups are out of key order, and only those of the large store
+/// miss the cache.
+const MAX_EVERY_ROW_RATIO: f64 = 20.0;
+
 /// Name and directory of the metadata node that catches up.
 const NEWCOMER: &str = "newcomer";
 
@@ -90,17 +94,22 @@ pub(crate) fn run(args: &Args) -> Result<bool> {
     let counted = both(&mut stores, |store| {
         store.cost(|| count_versions(store, &["census"]))
     })?;
-    add_costs(&mut table, "census command, by digests", counted);
+    add_costs(&mut table, "census command, by digests", counted, MAX_RATIO);
     if every_row {
         let command = ["census", "--bucket", BUCKET];
         let full = both(&mut stores, |store| {
             store.cost(|| count_versions(store, &command))
         })?;
-        add_costs(&mut table, "census of every row", full);
+        add_costs(&mut table, "census of every row", full, MAX_EVERY_ROW_RATIO);
     }
     measure_requests(args, &mut stores, 1.0 / MAX_RATIO, &mut table)?;
     let caught_up = both(&mut stores, |store| catch_up(args, store))?;
-    add_costs(&mut table, "catch-up of a new replica", caught_up);
+    add_costs(
+        &mut table,
+        "catch-up of a new replica",
+        caught_up,
+        MAX_RATIO,
+    );
     measure_restarts(args, &mut stores, &mut table)?;
     let storage = both(&mut stores, |store| store.restart(1, false))?;
     table.add("restart of the storage node, s", storage, Goal::None);
@@ -125,11 +134,11 @@ fn compare_rates(args: &RunArgs, stores: &mut [Store; 2]) -> Result<bool> {
     Ok(table.finish())
 }
 
-fn add_costs(table: &mut Table, name: &str, costs: [Cost; 2]) {
+fn add_costs(table: &mut Table, name: &str, costs: [Cost; 2], max_ratio: f64) {
     table.add(
         &format!("{name}, s"),
         costs.map(|cost| cost.seconds),
-        Goal::RatioAtMost(MAX_RATIO),
+        Goal::RatioAtMost(max_ratio),
     );
     table.add(
         &format!("{name}, CPU s"),
