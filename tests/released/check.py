@@ -16,7 +16,9 @@ from typing import Any
 sys.path.append(str(Path(__file__).resolve().parents[1] / "harness"))
 
 import interface
+import webhook
 from botocore.client import BaseClient
+from fixed_cluster import FixedCluster
 from store import (
     CUSTOMER_KEY,
     CUSTOMER_OBJECT,
@@ -35,7 +37,9 @@ from store import (
     describe_buckets,
     describe_identities,
     describe_page,
+    describe_reports,
     describe_versions,
+    remote_server,
 )
 from waiting import WaitFailed, wait_until
 
@@ -93,6 +97,16 @@ def differences(expected: Any, found: Any, path: str = "") -> Iterator[str]:
             yield from differences(expected.get(name), found.get(name), f"{path}/{name}")
     elif expected != found:
         yield f"{path}: expected {expected!r:.300}, found {found!r:.300}"
+
+
+def recorded_part(recorded: Any, found: Any) -> Any:
+    """Returns the part of `found` that `recorded` has, because a later release may report more."""
+    if isinstance(recorded, dict) and isinstance(found, dict):
+        return {name: recorded_part(value, found.get(name)) for name, value in recorded.items()}
+    if isinstance(recorded, list) and isinstance(found, list):
+        rows = (recorded_part(row, other) for row in recorded for other in found if recorded_part(row, other) == row)
+        return list(rows)
+    return found
 
 
 def lasting_differences(expected: Any, read: Callable[[], Any], path: str) -> Iterator[str]:
@@ -216,6 +230,18 @@ def check_recorded_replication(s3: BaseClient, buckets: Json) -> Iterator[str]:
             )
 
 
+def check_archived(server: Store, manifest: Json) -> Iterator[str]:
+    """Reads the objects of a cold tier. Those that were given up must not count as a loss."""
+    s3 = server.client(manifest["root"])
+    for target, md5 in manifest["archived"]:
+        s3.restore_object(**target, RestoreRequest={"Days": 1})
+        yield from lasting_differences(None, lambda t=target: answer(s3.get_object, **t).get("error"), f"{target}")
+        yield from differences(md5, hashlib.md5(s3.get_object(**target)["Body"].read()).hexdigest(), f"{target}")
+    fsck = server.run("admin", "fsck")
+    yield from differences(0, fsck.returncode, f"exit code of fsck: {fsck.stdout}{fsck.stderr}")
+    yield from (f"fsck does not list {key}" for key in manifest["given_up"] if key not in fsck.stdout)
+
+
 def check_interface(server: Server, s3: BaseClient, recorded: Json) -> Iterator[str]:
     # The recorded entries of a feed expire after a day.
     for bucket in recorded["changes"]:
@@ -254,6 +280,8 @@ def check_contents(server: Store, manifest: Json, release: Path, stage: str) -> 
     yield from differences(expected, by_version(describe_buckets(server, manifest), release), stage)
     yield from differences(manifest.get("identities", {}), describe_identities(server, manifest), stage)
     yield from differences(manifest.get("access_keys", {}), describe_access_keys(server, manifest), stage)
+    reports = manifest.get("reports", {})
+    yield from differences(reports, recorded_part(reports, describe_reports(server, reports)), stage)
     for url, page in manifest.get("pages", {}).items():
         yield from differences(page, describe_page(server, url), f"{stage}/{url}")
     yield from check_new_object(server.client(manifest["root"]))
@@ -272,26 +300,46 @@ def check_changes(server: Store, manifest: Json, release: Path) -> Iterator[str]
     if HISTORY_BUCKET in buckets:
         yield from check_replication(s3)
     yield from check_recorded_replication(s3, buckets)
+    if "archived" in manifest:
+        yield from check_archived(server, manifest)
+    if "webhook" in manifest:
+        yield from webhook.missing_calls(server, manifest["webhook"])
     if "interface" in manifest:
         yield from check_interface(server, s3, manifest["interface"])
     yield from check_end_of_grants(server, manifest)
     yield from check_user_policies(server, manifest)
 
 
-def check_restore(binary: Path, manifest: Json, release: Path, scratch: Path, name: str) -> Iterator[str]:
-    """Restores the newest backup onto one empty directory, with only the master key of the original store."""
-    backup = scratch / manifest["backup"]
-    key_file = scratch / (manifest.get("serve") or manifest["cluster"])["master_key_file"]
+def check_restore(
+    binary: Path, manifest: Json, release: Path, scratch: Path, name: str, *options: str
+) -> Iterator[str]:
+    """Restores a backup onto one empty directory, with only the master key of the original store."""
+    place = manifest["remote"]["backup"] if "remote" in manifest else {"destination": scratch / manifest["backup"]}
+    key_file = scratch / (manifest.get("serve") or manifest.get("cluster") or manifest["nodes"])["master_key_file"]
     disk = scratch / f"{name}-disk"
     disk.mkdir()
     server = ProductionServer(binary, scratch / f"{name}-home", [disk], manifest["root"], key_file)
-    restore = server.run("restore", "--from", backup, "--master-key-file", key_file, disk)
+    restore = server.restore(place, *options)
     if restore.returncode != 0:
-        yield f"`cairn restore` exited with {restore.returncode}: {restore.stderr.strip()}"
+        yield f"`cairn restore` of {name} exited with {restore.returncode}: {restore.stderr.strip()}"
         return
     with server:
         yield from check_contents(server, manifest, release, f"{name} backup")
         yield from differences(0, server.stop(), f"exit code on the {name} backup")
+
+
+def check_released_points(binary: Path, manifest: Json, release: Path, scratch: Path) -> Iterator[str]:
+    """Restores each recorded point, or else the newest one."""
+    for number, point in manifest.get("points", {}).items():
+        yield from check_restore(
+            binary, without(manifest, "reports") | point, release, scratch, number, "--point", number
+        )
+    if "backup" in manifest and "points" not in manifest:
+        yield from check_restore(binary, manifest, release, scratch, "released")
+
+
+def newest_point(server: Store) -> str:
+    return str(max(point["number"] for point in server.report("backup list")["points"]))
 
 
 def backup_options(backup: Path) -> list[str]:
@@ -317,20 +365,28 @@ def check_restore_onto_cluster(binary: Path, manifest: Json, release: Path, scra
         yield from check_completion_of_uploads(s3, manifest["buckets"], manifest["completed"])
 
 
-def check_continued_backup(server: Store, backup: Path) -> Iterator[str]:
-    """Adds a point to the release's backup, which must build on the volumes that are there, and drills the old one."""
-    released = {path.name for path in backup.glob("*/volumes/*")}
-    released_bytes = sum(path.stat().st_size for path in backup.glob("*/packs/*"))
-    released_points = set(backup.glob("*/points/*"))
+def check_continued_backup(server: Store, manifest: Json, backup: Path | None) -> Iterator[str]:
+    """Adds a point to the release's backup, and drills the newest old one.
+
+    In a directory, which `backup` names, the point must build on the volumes that are there, and delete no other.
+    """
+
+    def files(pattern: str) -> set[Path]:
+        return set(backup.glob(pattern)) if backup else set()
+
+    released = {path.name for path in files("*/volumes/*")}
+    released_bytes = sum(path.stat().st_size for path in files("*/packs/*"))
+    released_points = files("*/points/*")
     result = server.run("admin", "backup", "verify", "--wait")
     yield from differences(0, result.returncode, f"exit code of a new backup: {result.stdout}{result.stderr}")
-    packs = [path for path in backup.glob("*/packs/*") if path.name.split("-")[0] not in released]
+    packs = [path for path in files("*/packs/*") if path.name.split("-")[0] not in released]
     sent_bytes = sum(path.stat().st_size for path in packs)
-    if not 0 < sent_bytes < released_bytes / 2:
+    if backup and not 0 < sent_bytes < released_bytes / 2:
         yield f"a new backup has sent {sent_bytes} bytes to one of {released_bytes} bytes"
-    if deleted := released_points - set(backup.glob("*/points/*")):
+    if deleted := released_points - files("*/points/*"):
         yield f"a new backup has deleted {len(deleted)} of the release's points"
-    drill = server.run("admin", "backup", "drill", max(path.name for path in released_points), "--json")
+    newest = max(manifest.get("points") or (path.name for path in released_points))
+    drill = server.run("admin", "backup", "drill", newest, "--json")
     report = json.loads(drill.stdout or "{}")
     if not report.get("read") or report["unreadable"]:
         yield f"the drill of the release's point has failed: {drill.stdout}{drill.stderr}"
@@ -366,20 +422,44 @@ def check_server(binary: Path, manifest: Json, release: Path, scratch: Path) -> 
         server.variables["CAIRN_LIFECYCLE_DAY"] = "200ms"
     backup = scratch / manifest["backup"] if "backup" in manifest else None
     backup_variable = manifest.get("backup_variable", "CAIRN_BACKUP_URL")
+    yield from check_released_points(binary, manifest, release, scratch)
     if backup:
-        yield from check_restore(binary, manifest, release, scratch, "released")
         server.variables |= {backup_variable: backup, "CAIRN_BACKUP_RETENTION": BACKUP_RETENTION}
+    continued = None
     for start in ("first start", "second start"):
         with server:
             yield from check_contents(server, manifest, release, start)
             if start == "second start":
                 yield from check_changes(server, manifest, release)
-            elif backup:
-                yield from check_continued_backup(server, backup)
+            elif backup or "points" in manifest:
+                yield from check_continued_backup(server, manifest, backup)
+                continued = newest_point(server)
             yield from differences(0, server.stop(), f"exit code after the {start}")
-        server.variables.pop(backup_variable, None)
-    if backup:
-        yield from check_restore(binary, manifest, release, scratch, "continued")
+    if continued:
+        restored = without(manifest, "reports")
+        yield from check_restore(binary, restored, release, scratch, "continued", "--point", continued)
+
+
+def check_fixed_cluster(binary: Path, manifest: Json, release: Path, scratch: Path) -> Iterator[str]:
+    """Restores each point onto a server, and opens the recorded nodes."""
+    yield from check_released_points(binary, manifest, release, scratch)
+    with FixedCluster(binary, scratch, manifest["nodes"], manifest["root"]) as cluster:
+
+        def has_newest_format() -> bool:
+            state = cluster.report("status")["format"]
+            return state["active"] == state["supported"]
+
+        def has_all_disks() -> bool:
+            return all(disk["condition"] == "in" for disk in cluster.report("status")["disks"])
+
+        wait_until(has_newest_format, "the newest format is active", interval_seconds=0.5, ignored=(TypeError,))
+        wait_until(has_all_disks, "all disks are in", interval_seconds=0.5)
+        yield from check_contents(cluster, manifest, release, "cluster")
+        # Parity must not hide that a shard is no longer found.
+        yield from differences(0, cluster.report("census")["under_replicated_versions"], "versions that lack a shard")
+        if "points" in manifest:
+            yield from check_continued_backup(cluster, manifest, None)
+        yield from check_changes(cluster, manifest, release)
 
 
 def check_cluster(binary: Path, manifest: Json, release: Path, scratch: Path) -> Iterator[str]:
@@ -389,7 +469,7 @@ def check_cluster(binary: Path, manifest: Json, release: Path, scratch: Path) ->
     layout = [*manifest["cluster"]["layout"], *backup_options(backup)]
     with Cluster(binary, scratch, layout, manifest["root"]) as cluster:
         yield from check_contents(cluster, manifest, release, "cluster")
-        yield from check_continued_backup(cluster, backup)
+        yield from check_continued_backup(cluster, manifest, backup)
         yield from check_changes(cluster, manifest, release)
     yield from check_restore(binary, manifest, release, scratch, "continued")
 
@@ -397,8 +477,11 @@ def check_cluster(binary: Path, manifest: Json, release: Path, scratch: Path) ->
 def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
     manifest = json.loads((release / "manifest.json").read_text())
     subprocess.run(["tar", "-xJf", release / "data.tar.xz", "-C", scratch], check=True)
-    check_store = check_cluster if "cluster" in manifest else check_server
-    yield from check_store(binary, manifest, release, scratch)
+    check_store = (
+        check_cluster if "cluster" in manifest else check_fixed_cluster if "nodes" in manifest else check_server
+    )
+    with remote_server(binary, scratch, manifest) if "remote" in manifest else contextlib.nullcontext():
+        yield from check_store(binary, manifest, release, scratch)
 
 
 def main() -> int:

@@ -1,13 +1,15 @@
 """Runs a server or a cluster on stored data, and describes its contents in the form of a manifest."""
 
 import base64
+import fcntl
 import hashlib
 import http.client
 import json
 import subprocess
+import tempfile
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
-from contextlib import closing
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -78,9 +80,9 @@ class Store(ABC):
             config=Config(s3={"addressing_style": "path"}, retries={"total_max_attempts": 1}),
         )
 
-    def run(self, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
+    def run(self, *arguments: str | Path, **variables: str) -> subprocess.CompletedProcess[str]:
         """Runs `cairn` with the store's variables. The exit code is not checked: a report with findings has 2."""
-        options = {"env": self.environment(), "timeout": TIMEOUT_SECONDS}
+        options = {"env": self.environment() | variables, "timeout": TIMEOUT_SECONDS}
         return subprocess.run([self.binary, *arguments], capture_output=True, text=True, check=False, **options)
 
     def report(self, command: str) -> Any:
@@ -105,6 +107,15 @@ class ProductionServer(Server):
         self.website = free_address()
         self.arguments += ["--master-key-file", key_file, "--website-address", self.website]
         self.variables["HOME"] = self.home
+        self.store_arguments = ["--master-key-file", key_file, *disks]
+
+    def restore(self, place: Json, *options: str) -> subprocess.CompletedProcess[str]:
+        """Restores a backup into the empty directories. `place` has the settings of the section `backup`."""
+        variables = {f"CAIRN_BACKUP_{name.upper()}": str(value) for name, value in place.items()}
+        if secret := variables.pop("CAIRN_BACKUP_SECRET_KEY", None):
+            (self.home / "secret.key").write_text(secret)
+            variables["CAIRN_BACKUP_SECRET_KEY_FILE"] = str(self.home / "secret.key")
+        return self.run("restore", "--from", place["destination"], *options, *self.store_arguments, **variables)
 
 
 class Cluster(LocalCluster, Store):
@@ -129,6 +140,28 @@ class Cluster(LocalCluster, Store):
             "CAIRN_ROOT_ACCESS_KEY": self.access_key,
             "CAIRN_ROOT_SECRET_KEY": self.secret_key,
         }
+
+
+@contextmanager
+def reserved(host: str) -> Iterator[None]:
+    """Makes the checks that need the same loopback address take turns."""
+    lock_file = Path(tempfile.gettempdir(), f"cairn-released-{host}.lock")
+    if not lock_file.exists():
+        lock_file.touch()
+    with lock_file.open() as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+@contextmanager
+def remote_server(binary: Path, scratch: Path, manifest: Json) -> Iterator[Server]:
+    """Runs the other S3 server that the recorded settings name."""
+    remote = manifest["remote"]
+    server = Server(binary, scratch / "remote-home", [scratch / remote["directory"]], manifest["root"], None)
+    server.variables["CAIRN_S3_ADDRESS"] = server.address = f"{remote['host']}:{remote['port']}"
+    server.endpoint = f"http://{server.address}"
+    with reserved(remote["host"]), server:
+        yield server
 
 
 def answer(call: Callable[..., Json], *ignored: str, **arguments: Any) -> Json:
@@ -233,6 +266,10 @@ def describe_access_keys(server: Store, manifest: Json) -> Json:
         return {key["AccessKeyId"]: {"status": key["Status"]} | terms.get(key["AccessKeyId"], {}) for key in listed}
 
     return {user: describe(user) for user in manifest.get("access_keys", {})}
+
+
+def describe_reports(server: Store, commands: Iterable[str]) -> Json:
+    return {command: server.report(command) for command in commands}
 
 
 def describe_page(server: ProductionServer, url: str) -> Json:

@@ -36,6 +36,10 @@ test_each! {
     data_of_7e8c088_opens_whole_and_accepts_writes: "7e8c088",
     data_of_8ceb42c_opens_whole_and_accepts_writes: "8ceb42c",
     data_of_95227ca_opens_whole_and_accepts_writes: "95227ca",
+    data_of_a36d489c_opens_whole_and_accepts_writes: "a36d489c",
+    stopped_cluster_of_a36d489c_opens_whole_and_accepts_writes: "a36d489c-cluster",
+    histories_of_a36d489c_are_restored: "a36d489c-histories",
+    locked_histories_of_a36d489c_are_restored: "a36d489c-locked",
     data_of_a6c5149_opens_whole_and_accepts_writes: "a6c5149",
     data_of_aff5e2f_opens_whole_and_accepts_writes: "aff5e2f",
 }
