@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error_code::ErrorCode;
 
-/// Error of a cluster change. Each message is one line.
+/// Error of a cluster change. Each message is one line, or one line for each consequence.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ChangeError {
     /// No node, group, user or key matches the request, or several match.
@@ -20,6 +20,9 @@ pub enum ChangeError {
     /// The change would cause damage or the cluster rejected it. Nothing was changed.
     #[error("{0}")]
     Refused(String),
+    /// The change has these consequences, and needs the operator's consent. Nothing was changed.
+    #[error("{}", .0.join("\n"))]
+    Unconfirmed(Vec<String>),
     /// A group that is needed for the change is unreachable. Nothing was changed.
     #[error("{0}")]
     Unavailable(String),
@@ -42,6 +45,7 @@ impl ChangeError {
         match self {
             Self::NoSuch(_) => ErrorCode::NoSuch,
             Self::Refused(_) => ErrorCode::Refused,
+            Self::Unconfirmed(_) => ErrorCode::Unconfirmed,
             Self::Unavailable(_) => ErrorCode::Unavailable,
             Self::Incomplete(_) => ErrorCode::Incomplete,
             Self::NeedsGateway => ErrorCode::NeedsGateway,

@@ -19,6 +19,8 @@ cairn_types::words! {
         MethodNotAllowed = "method-not-allowed",
         /// See [`crate::ChangeError::Refused`].
         Refused = "refused",
+        /// See [`crate::ChangeError::Unconfirmed`].
+        Unconfirmed = "unconfirmed",
         /// The body is longer than the endpoint's limit.
         BodyTooLong = "body-too-long",
         /// The server has failed to write its response.
@@ -45,7 +47,7 @@ impl ErrorCode {
             Self::WrongKey | Self::AccessDenied => StatusCode::FORBIDDEN,
             Self::UnknownPath | Self::NoSuch => StatusCode::NOT_FOUND,
             Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
-            Self::Refused => StatusCode::CONFLICT,
+            Self::Refused | Self::Unconfirmed => StatusCode::CONFLICT,
             Self::BodyTooLong => StatusCode::PAYLOAD_TOO_LARGE,
             Self::Internal => StatusCode::INTERNAL_SERVER_ERROR,
             Self::Starting | Self::NeedsGateway | Self::Unavailable => {

@@ -31,6 +31,9 @@ pub struct Change {
     pub unset: Vec<String>,
     /// Whether places and channels are not tried, and a tier in use may be moved or removed.
     pub force: bool,
+    /// Whether the operator has agreed to the consequences that [`ChangeError::Unconfirmed`] lists.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub yes: bool,
     /// Area whose places and channels are all tried with the change. Nothing is stored then.
     pub test: Option<Area>,
 }
@@ -160,6 +163,10 @@ impl Keeper {
                 .edit(&progress.record)
                 .map_err(ChangeError::Refused)?;
             self.check_places(change, &progress.record, &next, &changed)?;
+            if change.test.is_none() && !change.yes {
+                self.require_no_consequences(&progress.record, &next)
+                    .await?;
+            }
             let mut outcome = ChangeOutcome {
                 tried: self.try_record(change, &next, &changed).await?,
                 warnings: Vec::from_iter(self.shortened_retention(&progress.record, &next)),

@@ -17,10 +17,12 @@
 //! - `view` describes one process to the others, and compares the metadata nodes.
 //! - `keeper` follows the record in one process, and adopts agreed pins on the leader.
 //! - `change` checks, tries and stores an operator's change.
+//! - `consequences` lists the effects of a change that need the operator's consent.
 //! - `report` lists the settings for an operator.
 //! - `restored` reads the settings of a store that is being restored.
 
 mod change;
+mod consequences;
 mod keeper;
 mod record;
 mod report;

@@ -43,7 +43,7 @@ pub(crate) fn own(admin: &Admin) -> Identified<SettingsView> {
 pub(crate) fn read_change(body: &[u8]) -> Result<Change, ChangeError> {
     serde_json::from_slice(body).map_err(|_| {
         ChangeError::refused(
-            "the body must have only `set` with texts by name, `unset`, `force` and `test`",
+            "the body must have only `set` with texts by name, `unset`, `force`, `yes` and `test`",
         )
     })
 }

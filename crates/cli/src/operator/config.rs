@@ -15,7 +15,7 @@ use cairn_types::mode::Mode;
 use clap::Subcommand;
 use serde::Serialize;
 
-use super::{Cli, print, report_line, request};
+use super::{Cli, block_on, consent, print, report_line, request};
 use crate::text::{Table, Text};
 
 /// Value that stands for a line of standard input.
@@ -49,6 +49,9 @@ pub(crate) enum ConfigCommand {
         /// Try no place or channel, and allow a tier in use to move.
         #[arg(long)]
         force: bool,
+        /// Agree to a change that lowers the protection of data. Without a terminal, such a change needs this.
+        #[arg(long)]
+        yes: bool,
     },
     /// Return settings to their defaults, or remove whole sections.
     Unset {
@@ -58,6 +61,9 @@ pub(crate) enum ConfigCommand {
         /// Try no place or channel, and allow a tier in use to be removed.
         #[arg(long)]
         force: bool,
+        /// Agree to a change that lowers the protection of data. Without a terminal, such a change needs this.
+        #[arg(long)]
+        yes: bool,
     },
     /// Check a configuration file, without a server.
     ///
@@ -90,11 +96,26 @@ pub(super) fn run(
             settings,
             unset,
             force,
+            yes,
         } => {
-            let set = read_values(settings, &mut io::stdin().lock())?;
-            change(&cli()?, set, unset, *force)
+            let change = Change {
+                set: read_values(settings, &mut io::stdin().lock())?,
+                unset: unset.clone(),
+                force: *force,
+                yes: *yes,
+                ..Change::default()
+            };
+            send(&cli()?, change)
         }
-        ConfigCommand::Unset { names, force } => change(&cli()?, Values::new(), names, *force),
+        ConfigCommand::Unset { names, force, yes } => {
+            let change = Change {
+                unset: names.clone(),
+                force: *force,
+                yes: *yes,
+                ..Change::default()
+            };
+            send(&cli()?, change)
+        }
         ConfigCommand::Check { file } => {
             let checked = check(file)?;
             print(json, &checked, || {
@@ -121,14 +142,11 @@ fn show(cli: &Cli, scope: Option<&str>, shows_defaults: bool) -> Result<()> {
     cli.print(&report, || report.text())
 }
 
-fn change(cli: &Cli, set: Values, unset: &[String], force: bool) -> Result<()> {
-    let change = Change {
-        set,
-        unset: unset.to_vec(),
-        force,
-        test: None,
-    };
-    let outcome: ChangeOutcome = request(cli.api.post(CHANGE_PATH, &change))?;
+fn send(cli: &Cli, mut change: Change) -> Result<()> {
+    let outcome: ChangeOutcome = consent::send(|yes| {
+        change.yes |= yes;
+        block_on(cli.api.post(CHANGE_PATH, &change))
+    })?;
     cli.print(&outcome, || outcome.text())
 }
 

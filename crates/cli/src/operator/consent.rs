@@ -3,6 +3,8 @@
 use std::io::{self, IsTerminal};
 
 use anyhow::{Result, bail, ensure};
+use cairn_admin_api::ErrorCode;
+use cairn_admin_api::peer::CommandError;
 use clap::Args;
 
 use super::report_line;
@@ -24,14 +26,37 @@ impl Consent {
         if self.yes {
             return Ok(());
         }
-        for line in preview.lines() {
-            report_line(line);
-        }
-        if !is_interactive() {
-            bail!("nothing was changed: to go on, repeat the command with --yes");
-        }
-        prompt("This cannot be undone. Go on?")
+        ask(preview, "This cannot be undone. Go on?")
     }
+}
+
+/// Calls `attempt` without consent. If the server lists consequences, shows them, and calls it again once the operator
+/// agrees.
+pub(super) fn send<T>(
+    mut attempt: impl FnMut(bool) -> Result<Result<T, CommandError>>,
+) -> Result<T> {
+    match attempt(false)? {
+        Err(CommandError::Refused {
+            code: Some(ErrorCode::Unconfirmed),
+            text,
+            ..
+        }) => {
+            ask(&text, "Go on?")?;
+            Ok(attempt(true)??)
+        }
+        response => Ok(response?),
+    }
+}
+
+/// Shows the preview on standard error, and fails unless somebody at the terminal agrees.
+fn ask(preview: &str, question: &str) -> Result<()> {
+    for line in preview.lines() {
+        report_line(line);
+    }
+    if !is_interactive() {
+        bail!("nothing was changed: to go on, repeat the command with --yes");
+    }
+    prompt(question)
 }
 
 pub(super) fn is_interactive() -> bool {

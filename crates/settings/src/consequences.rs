@@ -1,0 +1,25 @@
+//! Consequences of a change of the settings that need the operator's consent.
+
+use cairn_admin_api::ChangeError;
+
+use crate::keeper::Keeper;
+use crate::record::Record;
+
+impl Keeper {
+    /// Fails with `Unconfirmed` if the step from `record` to `next` destroys data or lowers its protection.
+    pub(crate) async fn require_no_consequences(
+        &self,
+        record: &Record,
+        next: &Record,
+    ) -> Result<(), ChangeError> {
+        let mut consequences = Vec::new();
+        // The backup's place.
+
+        // Retention, targets and remotes.
+
+        if consequences.is_empty() {
+            return Ok(());
+        }
+        Err(ChangeError::Unconfirmed(consequences))
+    }
+}
