@@ -36,9 +36,13 @@
 //! - `tiers` defines the records of the cold tiers' failures, and of their comparison with the metadata.
 //! - `history` defines the records of a store's history and of its promotion.
 //! - `restore` defines the records of a running or finished restore of everything.
+//! - `backup_places` records the present and the former places that have points of the backup.
+//! - `deletion` decides whether a point, an archived object or a master key may go.
 
+pub mod backup_places;
 mod comparison;
 pub mod conversion;
+pub mod deletion;
 pub mod filling;
 mod given_up;
 pub mod history;

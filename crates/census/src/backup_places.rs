@@ -1,0 +1,271 @@
+//! Record of the places that have points of the store's backup, also of those that the settings no longer name.
+//!
+//! The writer of the backup enters what it finds at its destination. An entry is replaced only by a look at the same
+//! points, so another disk at the same path is another place. Only an operator removes an entry.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use cairn_cluster_client::{MutateError, QueryError, WorkRecords};
+use cairn_types::id::GroupId;
+use serde::{Deserialize, Serialize};
+
+/// Name of the record of the last point that was written or restored. `cairn_backup` defines its content.
+pub const LAST_POINT_RECORD: &str = "last-backup";
+
+const RECORD: &str = "backup-places";
+
+/// Maximum number of former places. Beyond it, the earliest ones share an entry.
+const FORMER_MAX: usize = 100;
+
+/// Location of that shared entry.
+const EARLIEST_PLACES: &str = "earliest-places";
+
+/// Places of the backup of everything. A store that never had one has none.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BackupPlaces {
+    /// Last destination; `None` after an operator has decided that none is wanted.
+    pub present: Option<KnownPlace>,
+    /// Other places that had points when they were last seen, the earliest first.
+    pub former: Vec<KnownPlace>,
+    /// Number of the point in `LAST_POINT_RECORD` that the entries include.
+    last_point: u64,
+    /// Content of the record when it was read.
+    #[serde(skip)]
+    stored: Bytes,
+}
+
+/// Points of all histories at one place, when it was last seen. A point's number is usually its time.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KnownPlace {
+    /// Path or URL, without a final slash.
+    pub location: String,
+    /// Number of the points; a lower bound if `is_outdated`.
+    pub points: u64,
+    /// Number of the first point.
+    pub oldest_point: u64,
+    /// Number of the last point.
+    pub newest_point: u64,
+    /// End of the last lock on a point, in milliseconds since 1970.
+    pub locked_until_ms: Option<u64>,
+    /// Ids of the master keys that the points are known to need.
+    pub master_keys: BTreeSet<String>,
+    /// Whether some points could not be read, and so may need any key.
+    pub has_unread_points: bool,
+    /// Whether a point was written or restored since the place was last seen.
+    pub is_outdated: bool,
+}
+
+/// Part of `LAST_POINT_RECORD`.
+#[derive(Deserialize)]
+struct LastPoint {
+    location: String,
+    id: LastPointId,
+}
+
+#[derive(Deserialize)]
+struct LastPointId {
+    number: u64,
+}
+
+impl BackupPlaces {
+    /// Reads the record, and adds the last point if its writer has not entered it.
+    ///
+    /// # Errors
+    /// When the root group does not reply, or the record is malformed.
+    pub async fn load(records: &WorkRecords) -> Result<Self, QueryError> {
+        let (stored, last) =
+            futures::try_join!(records.get(RECORD), records.get(LAST_POINT_RECORD))?;
+        let mut places = Self::default();
+        if let Some(stored) = stored {
+            places = serde_json::from_slice(&stored).map_err(|error| QueryError::Unavailable {
+                group: GroupId::ROOT,
+                reason: format!("read the record of the backup's places: {error}"),
+            })?;
+            places.stored = stored;
+        }
+        if let Some(last) = last.and_then(|last| serde_json::from_slice::<LastPoint>(&last).ok()) {
+            places.add_last_point(&last.location, last.id.number);
+        }
+        Ok(places)
+    }
+
+    /// Stores the changes since `load`, if there are any.
+    ///
+    /// # Errors
+    /// Refused if the record has changed since then; otherwise see `MutateError`.
+    pub async fn store(self, records: &WorkRecords) -> Result<(), MutateError> {
+        let value = crate::reports::encode(&self);
+        if value == self.stored {
+            return Ok(());
+        }
+        records.replace(RECORD, self.stored, value).await
+    }
+
+    /// Returns the former places, and then the present one.
+    pub fn all(&self) -> impl Iterator<Item = &KnownPlace> {
+        self.former.iter().chain(&self.present)
+    }
+
+    /// Makes `found` the present place. `listed` has the numbers of its points, from after `load`.
+    ///
+    /// Anybody can make up a listing, but not a lock, which is read from an encrypted point. So an entry with a lock
+    /// beyond `now_ms` is replaced only by one that is locked for as long.
+    pub fn enter(&mut self, found: KnownPlace, listed: &BTreeSet<u64>, now_ms: u64) {
+        let covered_ms = found.locked_until_ms.unwrap_or(0).max(now_ms);
+        let is_replaced = |place: &KnownPlace| {
+            place.is_seen_in(&found.location, listed)
+                && place.locked_until_ms.unwrap_or(0) <= covered_ms
+        };
+        self.former.extend(self.present.take());
+        self.former
+            .retain(|place| place.points > 0 && !is_replaced(place));
+        self.present = Some(found);
+        self.limit();
+    }
+
+    /// Records that no destination is wanted. The points at the last one still count.
+    pub fn leave(&mut self) {
+        let left = self.present.take();
+        self.former.extend(left.filter(|place| place.points > 0));
+        self.limit();
+    }
+
+    fn add_last_point(&mut self, location: &str, number: u64) {
+        if std::mem::replace(&mut self.last_point, number) == number {
+            return;
+        }
+        let mut added = KnownPlace::at(location);
+        let present = self.present.as_mut().filter(|place| place.is_at(location));
+        let place = present.unwrap_or(&mut added);
+        if place.points == 0 {
+            place.oldest_point = number;
+        }
+        place.points += 1;
+        place.newest_point = number;
+        place.is_outdated = true;
+        if added.points > 0 {
+            self.former.push(added);
+        }
+    }
+
+    fn limit(&mut self) {
+        let excess = self.former.len().saturating_sub(FORMER_MAX);
+        if excess == 0 {
+            return;
+        }
+        let mut shared = KnownPlace::at(EARLIEST_PLACES);
+        shared.oldest_point = u64::MAX;
+        for place in self.former.drain(..=excess) {
+            shared.points += place.points;
+            shared.oldest_point = shared.oldest_point.min(place.oldest_point);
+            shared.newest_point = shared.newest_point.max(place.newest_point);
+            shared.locked_until_ms = shared.locked_until_ms.max(place.locked_until_ms);
+            shared.master_keys.extend(place.master_keys);
+            shared.has_unread_points |= place.has_unread_points || place.is_outdated;
+        }
+        self.former.insert(0, shared);
+    }
+}
+
+impl KnownPlace {
+    /// Describes a place without points.
+    pub fn at(location: &str) -> Self {
+        Self {
+            location: location.trim_end_matches('/').to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Whether the place has this path or URL.
+    pub fn is_at(&self, location: &str) -> bool {
+        self.location == location.trim_end_matches('/')
+    }
+
+    /// Whether a listing of the points at `location` is one of this place.
+    pub(crate) fn is_seen_in(&self, location: &str, listed: &BTreeSet<u64>) -> bool {
+        self.is_at(location)
+            && (self.points == 0
+                || listed.contains(&self.newest_point)
+                || listed.contains(&self.oldest_point))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn look(places: &mut BackupPlaces, location: &str, numbers: &[u64]) {
+        let found = KnownPlace {
+            points: numbers.len() as u64,
+            oldest_point: numbers.first().copied().unwrap_or(0),
+            newest_point: numbers.last().copied().unwrap_or(0),
+            locked_until_ms: numbers.last().copied(),
+            ..KnownPlace::at(location)
+        };
+        places.enter(found, &numbers.iter().copied().collect(), 0);
+    }
+
+    fn former(places: &BackupPlaces) -> Vec<u64> {
+        let all = places.former.iter();
+        all.map(|place| place.newest_point).collect()
+    }
+
+    #[test]
+    fn place_is_remembered_until_its_own_points_are_seen_again() {
+        let mut places = BackupPlaces::default();
+        for (location, numbers, expected) in [
+            ("/typo", &[][..], &[][..]),
+            ("/a", &[1, 2], &[]),
+            ("/a/", &[2, 3], &[]),
+            ("/copy", &[2, 3], &[3]),
+            ("/a", &[], &[3, 3]),
+            ("/a", &[4], &[3, 3]),
+            ("/a", &[2, 3], &[3, 4]),
+        ] {
+            look(&mut places, location, numbers);
+            assert_eq!(former(&places), expected, "{location} {numbers:?}");
+        }
+        places.leave();
+        assert_eq!(former(&places), [3, 4, 3]);
+        assert_eq!(places.present, None);
+    }
+
+    #[test]
+    fn point_that_its_writer_has_not_entered_counts_once() {
+        let mut places = BackupPlaces::default();
+        places.add_last_point("/a", 1);
+        assert_eq!(former(&places), [1]);
+        places.former.clear();
+        places.add_last_point("/a", 1);
+        assert_eq!(places.all().count(), 0);
+
+        look(&mut places, "/a", &[]);
+        places.add_last_point("/a/", 2);
+        let present = places.present.unwrap();
+        assert!(present.is_outdated && present.points == 1 && places.former.is_empty());
+    }
+
+    #[test]
+    fn same_names_without_the_locks_are_another_place_until_those_have_ended() {
+        for (now_ms, expected) in [(1, &[2][..]), (2, &[])] {
+            let mut places = BackupPlaces::default();
+            look(&mut places, "s3://backups", &[1, 2]);
+            places.enter(KnownPlace::at("s3://backups"), &[1, 2].into(), now_ms);
+            assert_eq!(former(&places), expected);
+        }
+    }
+
+    #[test]
+    fn many_changes_of_the_destination_push_no_lock_out() {
+        let mut places = BackupPlaces::default();
+        look(&mut places, "/locked", &[9_000]);
+        for number in 1..300 {
+            look(&mut places, &format!("/{number}"), &[number]);
+        }
+        assert_eq!(places.former.len(), FORMER_MAX);
+        assert_eq!(places.former[0].locked_until_ms, Some(9_000));
+    }
+}
