@@ -5,9 +5,11 @@ mod drill;
 mod points;
 mod pruning;
 
+use cairn_census::backup_places::KnownPlace;
 use serde::{Deserialize, Serialize};
 
 use crate::partial_restore::{ListRequest, StepRequest};
+use crate::units::{Time, counted};
 
 pub use drill::{DRILL_PATH, DrillFailure, DrillPlan, DrillReport, DrillRequest, DrillStep};
 pub use points::{POINTS_PATH, PointList, PointSummary, PointsRequest};
@@ -43,4 +45,17 @@ pub enum BackupCall {
     Browse(ListRequest),
     /// Returns a [`crate::partial_restore::Step`].
     RestoreStep(Box<StepRequest>),
+}
+
+/// Describes the points that a place had when it was last seen, as in `3 points at /mnt/a, the newest from …`.
+pub fn describe_place(place: &KnownPlace) -> String {
+    let bound = if place.is_outdated { "at least " } else { "" };
+    let lock = (place.locked_until_ms).map(|until_ms| format!(", locked until {}", Time(until_ms)));
+    format!(
+        "{bound}{} at {}, the newest from {}{}",
+        counted(place.points, "point"),
+        place.location,
+        Time(place.newest_point),
+        lock.unwrap_or_default()
+    )
 }

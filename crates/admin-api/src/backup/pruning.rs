@@ -57,4 +57,7 @@ pub struct PruneOrder {
     pub points: Vec<u64>,
     /// Name of the newest point that gets the present retention in place of its own; `None` if no point does.
     pub shortens_through: Option<u64>,
+    /// Path or URL of a former place, whose points the store gives up in place of deleting any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub former_place: Option<String>,
 }

@@ -70,7 +70,7 @@ pub struct FullBackup {
     /// Ids of the master keys that a restore of the newest point needs.
     #[serde(with = "json")]
     pub master_keys: Vec<KeyId>,
-    /// Ids of the master keys that only older points need.
+    /// Ids of the master keys that only older points at this place need, in any history.
     #[serde(with = "json")]
     pub older_master_keys: Vec<KeyId>,
     /// Number of blobs that the newest point lacks, because the store could not read them.

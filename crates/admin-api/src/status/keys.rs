@@ -27,6 +27,9 @@ pub struct MasterKeyStatus {
     pub state: MasterKeyState,
     /// Explanation of the state for humans.
     pub note: String,
+    /// Paths or URLs of the places whose older backups need an unused key, or may do so.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub needed_at: Vec<String>,
 }
 
 /// Result of comparing the stored secrets with the keys of the running processes, for one master key.
@@ -37,7 +40,7 @@ pub enum MasterKeyState {
     Current,
     /// The key must not be removed.
     Needed,
-    /// The key can be removed.
+    /// The store and its newest backups work without the key. Older ones may not: see `needed_at`.
     Unused,
     /// The key seals secrets, but no running process has it.
     Missing,

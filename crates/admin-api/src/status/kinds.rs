@@ -207,9 +207,9 @@ kinds! {
         page: BACKUPS,
     }
     BackupMisconfigured = "backup-misconfigured", Problem, "Backup not set up" {
-        meaning: "The metadata nodes differ in `[backup]`, so no backup is deleted. Or one of them could not write the backup, or an upgrade is unfinished.",
+        meaning: "The store has lost its `backup.destination`. Or the metadata nodes differ in `[backup]`, so no backup is deleted. Or one of them could not write the backup, or an upgrade is unfinished.",
         consequence: "Backups may not be made, go to another place, or pile up.",
-        cure: "Run `cairn admin config show`. Give all metadata nodes the same release and the same lines or none, and mount the same directory on each.",
+        cure: "Run `cairn admin config show`. Bring a lost destination back, or unset it if none is wanted. Give all metadata nodes the same release and the same lines or none, and mount the same directory on each.",
         page: BACKUPS,
     }
     PlaceMissing = "place-missing", Problem, "Backup place or tier is missing" {
@@ -261,9 +261,9 @@ kinds! {
         page: BACKUPS,
     }
     BackupHolding = "backup-holding", Warning, "Old copies kept for the backup" {
-        meaning: "The backup is behind, so old data is kept for it and takes space.",
-        consequence: "Converted objects take their space twice, so that a restore can still read them.",
-        cure: "Make the backup work again.",
+        meaning: "Old data is kept for a backup that is behind, or for the points at a former `backup.destination`.",
+        consequence: "Converted objects take their space twice, or deleted objects stay in the cold tiers, so that a restore can still read them.",
+        cure: "Make the backup work again. Give up a former place with `cairn admin backup forget --place`.",
         page: BACKUPS,
     }
     BackupLock = "backup-lock", Warning, "The backup's lock needs attention" {
