@@ -23,7 +23,7 @@ pub(super) async fn review(
     let (survey, plan) = surveyed
         .await
         .map_err(|error| unreadable(&location, &error))?;
-    if let Some(reason) = schedule.deletion_obstacle(&survey).await {
+    if let Some(reason) = schedule.deletion_obstacle(&survey, &plan).await {
         return Err(refusal(reason));
     }
     let listed: Vec<Fate> = plan

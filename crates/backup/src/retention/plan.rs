@@ -2,12 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use cairn_census::deletion::{Evidence, Item, StoreTime};
 use serde::{Deserialize, Serialize};
 
 use super::rules::{Period, Retention};
-
-/// Number of overdue points that are deleted at a time, so that a step of the clock does not end the history at once.
-const OVERDUE_MAX: usize = 2;
 
 /// Facts about one file in the folder of the points.
 #[derive(Debug, Clone, Copy)]
@@ -77,7 +75,7 @@ pub(crate) struct Fate {
 
 /// Fates of all points of a history at one time.
 pub(crate) struct Plan {
-    now_ms: u64,
+    pub(crate) time: StoreTime,
     /// Oldest first.
     pub(crate) fates: Vec<Fate>,
 }
@@ -88,21 +86,11 @@ impl Plan {
         points: &[StoredState],
         present: Retention,
         shortening: Option<Shortening>,
-        now_ms: u64,
+        time: StoreTime,
     ) -> Self {
         let periods = periods_by_point(points);
         let mut fates = Vec::new();
-        let mut earliest_later_ms = u64::MAX;
-        for point in points.iter().rev() {
-            // A point from a clock that was ahead is at least as old as the points that followed it.
-            let time_ms = if point.time_ms > now_ms {
-                point.time_ms.min(earliest_later_ms)
-            } else {
-                point.time_ms
-            };
-            if point.is_readable() {
-                earliest_later_ms = earliest_later_ms.min(time_ms);
-            }
+        for (point, time_ms) in points.iter().zip(starts_of_ages(points, time)) {
             let periods = periods.get(&point.number).map_or(&[][..], Vec::as_slice);
             let own = match shortening {
                 Some(shortening) if point.number <= shortening.through => {
@@ -119,36 +107,17 @@ impl Plan {
                 expiry_ms: present_expiry_ms.max(own_expiry_ms),
                 present_expiry_ms,
                 protection: Protection::None,
-                locked_until_ms: point.locked_until_ms.filter(|until_ms| *until_ms > now_ms),
+                locked_until_ms: (point.locked_until_ms)
+                    .filter(|until_ms| *until_ms > time.earliest_ms),
             });
         }
-        fates.reverse();
         protect(points, &mut fates);
-        Self { now_ms, fates }
+        Self { time, fates }
     }
 
     /// Returns all expired points.
     pub(crate) fn expired(&self) -> Vec<u64> {
         numbers(self.deletable(Protection::None, |fate| fate.expiry_ms))
-    }
-
-    /// Returns the expired points that go without an operator, on a clock that nothing confirms.
-    ///
-    /// A point is *overdue* if the backups of every `interval_ms` should have deleted it long ago. Then the store was
-    /// off, or its clock has jumped. Only a few of those are returned, and none unless `includes_overdue`.
-    pub(crate) fn due(&self, interval_ms: u64, includes_overdue: bool) -> Vec<u64> {
-        let grace_ms = interval_ms.saturating_mul(2);
-        let mut overdue_left = if includes_overdue { OVERDUE_MAX } else { 0 };
-        let mut due = self.deletable(Protection::None, |fate| fate.expiry_ms);
-        due.retain(|fate| {
-            if self.now_ms - fate.expiry_ms <= grace_ms && fate.time_ms <= self.now_ms {
-                return true;
-            }
-            let is_taken = overdue_left > 0;
-            overdue_left = overdue_left.saturating_sub(1);
-            is_taken
-        });
-        numbers(due)
     }
 
     /// Returns the points that would be expired if all had the present retention.
@@ -171,7 +140,7 @@ impl Plan {
         let is_longer = |fate: &&Fate| {
             fate.is_listed
                 && fate.expiry_ms > fate.present_expiry_ms
-                && fate.expiry_ms >= self.now_ms
+                && fate.expiry_ms >= self.time.earliest_ms
         };
         self.fates.iter().filter(is_longer).count() as u64
     }
@@ -184,10 +153,16 @@ impl Plan {
 
     /// Returns the points whose expiry has passed, unless they are locked or have a protection above `overruled`.
     fn deletable(&self, overruled: Protection, expiry_of: fn(&Fate) -> u64) -> Vec<Fate> {
+        let evidence = Evidence {
+            time: self.time,
+            ..Evidence::default()
+        };
         let is_deletable = |fate: &Fate| {
-            expiry_of(fate) < self.now_ms
-                && fate.protection <= overruled
-                && fate.locked_until_ms.is_none()
+            let point = Item::Point {
+                expiry_ms: expiry_of(fate),
+                locked_until_ms: fate.locked_until_ms,
+            };
+            fate.protection <= overruled && evidence.may_go(point).is_ok()
         };
         self.fates.iter().copied().filter(is_deletable).collect()
     }
@@ -200,6 +175,37 @@ impl StoredState {
             Condition::Damaged | Condition::Incomplete | Condition::Good
         )
     }
+}
+
+/// Returns the time from which the age of each point counts. A point whose date contradicts the order of the points is
+/// from a wrong clock, and counts from the next credible date, which is never too early.
+fn starts_of_ages(points: &[StoredState], time: StoreTime) -> Vec<u64> {
+    let mut starts: Vec<u64> = points.iter().map(|point| point.time_ms).collect();
+    let mut earliest_later_ms = u64::MAX;
+    for (point, start_ms) in points.iter().zip(&mut starts).rev() {
+        if *start_ms > time.latest_ms {
+            *start_ms = earliest_later_ms.min(*start_ms);
+        }
+        if point.is_readable() {
+            earliest_later_ms = earliest_later_ms.min(*start_ms);
+        }
+    }
+    let mut latest_earlier_ms = 0;
+    let mut are_behind = Vec::new();
+    for (point, start_ms) in points.iter().zip(&starts) {
+        are_behind.push(*start_ms < latest_earlier_ms);
+        if point.is_readable() {
+            latest_earlier_ms = latest_earlier_ms.max(*start_ms);
+        }
+    }
+    let mut next_ms = time.latest_ms;
+    for (start_ms, is_behind) in starts.iter_mut().zip(are_behind).rev() {
+        if !is_behind {
+            next_ms = *start_ms;
+        }
+        *start_ms = next_ms.max(time.corrected_ms);
+    }
+    starts
 }
 
 /// Returns the periods that each point stands for. Of the best points of a period, that is the first. A point without
@@ -284,7 +290,8 @@ mod tests {
 
     /// Returns the plan in the evening of a day.
     fn plan(points: &[StoredState], present: Retention, day: u64) -> Plan {
-        Plan::new(points, present, None, day * DAY_MS + 3 * DAY_MS / 4)
+        let time = StoreTime::exactly(day * DAY_MS + 3 * DAY_MS / 4);
+        Plan::new(points, present, None, time)
     }
 
     #[test]
@@ -298,7 +305,7 @@ mod tests {
         let mut stored = Vec::new();
         for day in NEW_YEAR - 365..NEW_YEAR + 366 {
             stored.push(point(day, retention));
-            let due = plan(&stored, retention, day).due(DAY_MS, false);
+            let due = plan(&stored, retention, day).expired();
             stored.retain(|point| !due.contains(&point.number));
             assert!(stored.len() <= 5 + 3 + 4);
         }
@@ -342,7 +349,7 @@ mod tests {
             through: 9,
             retention: days(3),
         };
-        let shortened = Plan::new(&stored, days(3), Some(shortening), lowered.now_ms);
+        let shortened = Plan::new(&stored, days(3), Some(shortening), lowered.time);
         assert_eq!(shortened.expired(), lowered.expired_if_shortened());
         assert_eq!(shortened.longer_kept_count(), 0);
     }
@@ -372,12 +379,18 @@ mod tests {
     }
 
     #[test]
-    fn step_of_the_clock_deletes_two_points_at_most() {
-        let stored = points(10, days(30));
-        let late = plan(&stored, days(30), 900);
-        assert_eq!(late.due(DAY_MS, true), [0, 1]);
-        assert!(late.due(DAY_MS, false).is_empty());
-        assert_eq!(late.expired().len(), 8);
+    fn clock_in_doubt_expires_only_what_is_due_by_both_times() {
+        let mut stored = points(10, days(5));
+        stored.push(point(900, days(5)));
+        let ahead = StoreTime {
+            earliest_ms: 7 * DAY_MS,
+            ..StoreTime::exactly(901 * DAY_MS)
+        };
+        let held = Plan::new(&stored, days(5), None, ahead);
+        assert_eq!(held.expired(), [0, 1]);
+        assert_eq!(held.expendable_if_shortened(), [0, 1]);
+        let unknown = Plan::new(&stored, days(5), None, StoreTime::default());
+        assert!(unknown.expendable_if_shortened().is_empty());
     }
 
     #[test]
@@ -390,15 +403,27 @@ mod tests {
     }
 
     #[test]
-    fn step_of_a_day_does_not_end_a_day_of_hourly_points() {
-        let hour_ms = DAY_MS / 24;
-        let hourly = |hour| StoredState {
-            time_ms: hour * hour_ms,
-            ..point(hour, days(1))
+    fn points_from_a_clock_that_was_behind_neither_expire_early_nor_age_the_others() {
+        let dated = |(number, day)| StoredState {
+            number,
+            ..point(day, days(5))
         };
-        let stored: Vec<_> = (0..24).map(hourly).collect();
-        let late = Plan::new(&stored, days(1), None, 2 * DAY_MS);
-        assert_eq!(late.due(hour_ms, true), [0, 1]);
+        let stored = [(1, 100), (2, 10), (3, 11), (4, 20), (5, 104), (6, 105)].map(dated);
+        let behind = StoreTime {
+            earliest_ms: 21 * DAY_MS,
+            ..StoreTime::exactly(103 * DAY_MS)
+        };
+        let held = Plan::new(&stored[..4], days(5), None, behind);
+        assert!(held.expendable().is_empty());
+        assert_eq!(plan(&stored, days(5), 106).expired(), [1]);
+        assert_eq!(plan(&stored, days(5), 109).expired(), [1, 2, 3, 4]);
+
+        let corrected = StoreTime {
+            corrected_ms: 99 * DAY_MS,
+            ..StoreTime::exactly(100 * DAY_MS)
+        };
+        let after = Plan::new(&points(9, days(5)), days(5), None, corrected);
+        assert!(after.expired().is_empty());
     }
 
     #[test]

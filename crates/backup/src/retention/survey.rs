@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_census::deletion::StoreTime;
 use cairn_crypto::KeyId;
 use cairn_meta::VersionedFile;
 use futures::{FutureExt, StreamExt, stream};
@@ -127,15 +128,15 @@ impl Survey {
         &self,
         present: Retention,
         shortening: Option<Shortening>,
-        now_ms: u64,
+        mut time: StoreTime,
     ) -> Plan {
         let states: Vec<_> = self.points.values().map(|point| point.state).collect();
-        let now_ms = now_ms.min(self.place_now_ms().unwrap_or(u64::MAX));
-        Plan::new(&states, present, shortening, now_ms)
+        time.earliest_ms = (time.earliest_ms).min(self.place_now_ms().unwrap_or(u64::MAX));
+        Plan::new(&states, present, shortening, time)
     }
 
     /// Returns the present time on the clock by which the place has dated the points; `None` if there is none.
-    pub(crate) fn place_now_ms(&self) -> Option<u64> {
+    fn place_now_ms(&self) -> Option<u64> {
         let has_versions = self.points.values().any(|point| point.file.is_some());
         self.archive.place_now_ms().filter(|_| has_versions)
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cairn_census::deletion::StoreTime;
 use cairn_crypto::{KeyRing, MasterKey};
 
 use super::{Retention, Survey, Sweep};
@@ -18,7 +19,9 @@ impl Archive {
             ..Retention::default()
         };
         let mut survey = Box::pin(Survey::take(self, None, &BTreeSet::new())).await?;
-        let expired = survey.plan(retention, None, newest.time_ms).expired();
+        let expired = survey
+            .plan(retention, None, StoreTime::exactly(newest.time_ms))
+            .expired();
         Box::pin(survey.remove(&expired, Sweep::All)).await
     }
 }
@@ -117,7 +120,9 @@ async fn damage_without_a_mark_counts_for_all_points_that_share_the_volume() {
         ..Retention::default()
     };
     assert_eq!(
-        survey.plan(retention, None, 900).expendable_if_shortened(),
+        survey
+            .plan(retention, None, StoreTime::exactly(900))
+            .expendable_if_shortened(),
         [2]
     );
 }

@@ -8,8 +8,8 @@ use anyhow::{Context, Result, bail, ensure};
 use cairn_admin_api::backup::PruneOrder;
 use cairn_admin_api::status::BackupSpace;
 use cairn_admin_api::units::counted;
+use cairn_census::deletion::StoreTime;
 use cairn_crypto::KeyId;
-use cairn_runtime::millis;
 
 use super::agenda::AgendaRecord;
 use super::{Depth, Schedule};
@@ -21,14 +21,7 @@ const NODES_DIFFER: &str =
 
 const KEY_IN_DOUBT: &str = "a backup needs a master key that this node lacks, and that may be in use elsewhere: see `cairn admin status`";
 
-/// Event that a regular deletion of expired points follows.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Occasion {
-    /// An earlier deletion was interrupted.
-    Interruption,
-    Success,
-    Failure,
-}
+const TIME_UNKNOWN: &str = "the store's own time is unknown, because a metadata group does not reply: see `cairn admin status`";
 
 impl Schedule {
     /// Returns the files of the present history, ready for locks.
@@ -54,7 +47,14 @@ impl Schedule {
     }
 
     /// Returns the reason why no point may be deleted now, if there is one.
-    pub(crate) async fn deletion_obstacle(&self, survey: &Survey) -> Option<&'static str> {
+    pub(crate) async fn deletion_obstacle(
+        &self,
+        survey: &Survey,
+        plan: &Plan,
+    ) -> Option<&'static str> {
+        if !plan.time.is_known() {
+            return Some(TIME_UNKNOWN);
+        }
         if !(self.may_delete)().await {
             return Some(NODES_DIFFER);
         }
@@ -66,27 +66,24 @@ impl Schedule {
         waits_for_key(&missing, in_use.as_ref()).then_some(KEY_IN_DOUBT)
     }
 
-    /// Deletes the expired points. If this is interrupted, the next backup begins with it.
-    pub(super) async fn expire(&self, archive: &Archive, occasion: Occasion) -> Result<()> {
+    /// Deletes the expired points. If this is interrupted, the next backup begins with it. `has_failed` is the outcome
+    /// of the backup that this follows.
+    pub(super) async fn expire(&self, archive: &Archive, has_failed: bool) -> Result<()> {
         let (mut survey, plan) = self.survey(archive).await?;
-        if let Some(reason) = self.deletion_obstacle(&survey).await {
+        if let Some(reason) = self.deletion_obstacle(&survey, &plan).await {
             tracing::info!(reason, "kept all old backups");
             self.publish_space(&survey).await;
             return self.update_roll(&survey, |_| {}).await;
         }
-        let due = match survey.place_now_ms() {
-            Some(_) => plan.expired(),
-            None => plan.due(millis(self.settings.interval), self.takes_overdue(occasion)),
-        };
-        let sweep = if occasion == Occasion::Failure && self.agenda.current().await.is_saving {
+        let sweep = if has_failed && self.agenda.current().await.is_saving {
             Sweep::SparingUnfinishedBackup
         } else {
             Sweep::All
         };
-        self.remove(&mut survey, &due, sweep).await
+        self.remove(&mut survey, &plan.expired(), sweep).await
     }
 
-    /// Deletes expired points, also overdue ones and the last but one, until the backup that has just failed would fit.
+    /// Deletes expired points, also the last but one, until the backup that has just failed would fit.
     /// Returns whether that has deleted a point and freed space. If they are too few, fills `points_for_room`.
     pub(super) async fn make_room(&self, archive: &Archive) -> Result<bool> {
         let attempt = self.site.state();
@@ -95,7 +92,7 @@ impl Schedule {
             .saturating_sub(attempt.activity_bytes)
             .max(1);
         let (mut survey, plan) = self.survey(archive).await?;
-        let may_delete = self.deletion_obstacle(&survey).await.is_none();
+        let may_delete = self.deletion_obstacle(&survey, &plan).await.is_none();
         let choose = |candidates: &[u64]| {
             let chosen = survey.first_to_free(candidates, lacking_bytes);
             chosen.filter(|_| may_delete)
@@ -164,7 +161,7 @@ impl Schedule {
         self.site.key_guard.check().await?;
         self.lookout.look(Depth::Point).await;
         let (mut survey, plan) = self.survey(&self.open_archive().await?).await?;
-        if let Some(reason) = self.deletion_obstacle(&survey).await {
+        if let Some(reason) = self.deletion_obstacle(&survey, &plan).await {
             bail!(reason);
         }
         // A point may have become the last good one since the review.
@@ -219,32 +216,19 @@ impl Schedule {
             listed.map(|fate| (fate.number, expiry_of(fate))).collect();
         self.agenda
             .change(|now| {
-                now.roll.enter(listed, self.site.now_ms());
+                now.roll.enter(listed, plan.time.earliest_ms);
                 now.roll.release(now.pruning.iter().flatten().copied());
                 edit(now);
             })
             .await
     }
 
-    /// Whether overdue points go now. Failures follow each other quickly, so only one in each interval counts.
-    fn takes_overdue(&self, occasion: Occasion) -> bool {
-        let now_ms = self.site.now_ms();
-        let is_old = |time_ms: u64| now_ms.abs_diff(time_ms) >= millis(self.settings.interval);
-        let mut last_ms = self.overdue_taken_ms.lock();
-        let takes = match occasion {
-            Occasion::Interruption => false,
-            Occasion::Success => true,
-            Occasion::Failure => last_ms.is_none_or(is_old),
-        };
-        if takes {
-            *last_ms = Some(now_ms);
-        }
-        takes
-    }
-
     async fn plan(&self, survey: &Survey) -> Plan {
         let shortening = self.agenda.current().await.shortening;
-        survey.plan(self.settings.retention, shortening, self.site.now_ms())
+        let layout = self.site.origin.topology.current();
+        let groups = &layout.topology().data_groups;
+        let time = Box::pin(StoreTime::read(&self.site.meta, groups)).await;
+        survey.plan(self.settings.retention, shortening, time)
     }
 
     async fn publish_space(&self, survey: &Survey) {

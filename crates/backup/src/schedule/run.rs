@@ -14,7 +14,6 @@ use cairn_cluster_client::{Buckets, QueryError, WorkRecords};
 use cairn_runtime::{polling, random};
 use cairn_types::name::{BucketName, ObjectKey};
 
-use super::clean_up::Occasion;
 use super::{Depth, POLL_INTERVAL, Progress, Schedule, scratch};
 use crate::archive::Archive;
 use crate::archive::point::{Lineage, Point};
@@ -35,7 +34,7 @@ impl Schedule {
         self.lookout.look(Depth::All).await;
         let archive = self.open_archive().await?;
         if self.agenda.current().await.is_deleting
-            && let Err(error) = Box::pin(self.expire(&archive, Occasion::Interruption)).await
+            && let Err(error) = Box::pin(self.expire(&archive, false)).await
         {
             // A place that refuses deletions must still get its backup, whose own clean-up reports the failure.
             tracing::debug!(%error, "failed to finish an interrupted deletion of old backups");
@@ -56,13 +55,13 @@ impl Schedule {
         }
         if saved.is_err() {
             if !self.site.state().is_unreachable
-                && let Err(error) = Box::pin(self.expire(&archive, Occasion::Failure)).await
+                && let Err(error) = Box::pin(self.expire(&archive, true)).await
             {
                 tracing::debug!(%error, "failed to delete old backups after a failed one");
             }
             return saved;
         }
-        let expired = Box::pin(self.expire(&archive, Occasion::Success)).await;
+        let expired = Box::pin(self.expire(&archive, false)).await;
         self.lookout.look(Depth::Point).await;
         expired.context("delete old backups")?;
         let requested_ms = state.requested_ms;
