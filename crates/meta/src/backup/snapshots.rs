@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_catalog::next_clock;
 use cairn_rpc::bytes::from_u128;
 use cairn_runtime::jobs::{DiskNeed, Job, NoGroups};
 use cairn_types::id::{GroupId, NodeId};
@@ -399,9 +400,23 @@ impl Snapshotter {
         let horizon_ms = if self.backup.is_on_disks() {
             u64::MAX
         } else {
-            let now_ms = self.node.clock().now().as_millis();
+            let now_ms = self.certain_time_ms();
             now_ms.saturating_sub(millis(self.backup.config.policy.borrow().retention))
         };
         retention::expire(folder, verified, horizon_ms).await
+    }
+
+    /// Returns the time that has come by the system clock and by the guarded clocks of all groups.
+    fn certain_time_ms(&self) -> u64 {
+        let now = self.node.clock().now();
+        // A metadata format without uptimes has no guarded clock.
+        let Some(uptime) = self.node.uptime() else {
+            return now.as_millis();
+        };
+        let clocks = self.node.groups().into_iter().map(|group| {
+            let next = next_clock(&group.tables().freeze(), group.id(), now, uptime);
+            next.map_or(0, |next| next.time.as_millis())
+        });
+        clocks.fold(now.as_millis(), u64::min)
     }
 }
