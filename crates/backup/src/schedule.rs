@@ -2,8 +2,8 @@
 //! root group.
 //!
 //! `run` makes a point, and has `verification` read it back and `clean_up` delete the old ones. Only `lookout` reports
-//! what can be restored, and only from the files that it has found in the place. `agenda` passes unfinished work to the
-//! next leader.
+//! what can be restored, and only from the files that it has found in the place. `register` records what the place has,
+//! for the time when it is out of sight. `agenda` passes unfinished work to the next leader.
 //!
 //! Two leaders never work against each other. A deposed one drops its work, and a majority confirms the term before
 //! each change of the place. That leaves the requests that are already on their way. A late write only adds a file.
@@ -15,6 +15,7 @@ mod local;
 mod lookout;
 mod parts;
 mod progress;
+mod register;
 mod roll;
 mod run;
 pub(crate) mod scratch;
@@ -76,8 +77,6 @@ pub(crate) struct Schedule {
     settings: ScheduleSettings,
     agenda: Agenda,
     may_delete: DeletionCheck,
-    /// Time of the last expiry that has included overdue points, in milliseconds since 1970.
-    overdue_taken_ms: Mutex<Option<u64>>,
 }
 
 impl Schedule {
@@ -114,7 +113,6 @@ impl Schedule {
             places: places.clone(),
             settings,
             may_delete,
-            overdue_taken_ms: Mutex::default(),
         })
     }
 

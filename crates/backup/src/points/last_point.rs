@@ -4,13 +4,12 @@
 //! names the point from which a new history has begun.
 
 use anyhow::{Context, Result};
+use cairn_census::backup_places::LAST_POINT_RECORD;
 use cairn_cluster_client::{MetaClient, WorkRecords};
 use serde::{Deserialize, Serialize};
 
 use crate::archive::Archive;
 use crate::archive::point::{Point, PointId};
-
-const RECORD: &str = "last-backup";
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct LastPoint {
@@ -30,12 +29,12 @@ impl LastPoint {
             parent: point.lineage.parent,
         })?;
         let records = WorkRecords::new(meta.clone());
-        let stored = records.put(RECORD, value.into()).await;
+        let stored = records.put(LAST_POINT_RECORD, value.into()).await;
         stored.context("record the backup in the metadata")
     }
 
     pub(crate) async fn load(meta: &MetaClient) -> Result<Option<Self>> {
-        let value = WorkRecords::new(meta.clone()).get(RECORD).await;
+        let value = WorkRecords::new(meta.clone()).get(LAST_POINT_RECORD).await;
         let value = value.context("read the record of the last backup")?;
         Ok(value.and_then(|value| serde_json::from_slice(&value).ok()))
     }

@@ -8,6 +8,8 @@ use std::time::Duration;
 use cairn_admin_api::Medium;
 use cairn_admin_api::status::{FullBackup, ReadBack};
 use cairn_admin_api::units::Time;
+use cairn_census::backup_places::BackupPlaces;
+use cairn_cluster_client::WorkRecords;
 use cairn_crypto::KeyId;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_runtime::{error_chain, file_system, polling, threads};
@@ -15,6 +17,7 @@ use cairn_s3_client::is_key_refusal;
 use tokio::sync::{Mutex, watch};
 
 use super::Site;
+use super::register::Register;
 use crate::archive::point::{Dependencies, Point};
 use crate::archive::{Archive, Inventory, KnownSizes};
 use crate::error::Error;
@@ -104,6 +107,7 @@ struct Memory {
     listed: BTreeSet<u64>,
     sizes: KnownSizes,
     kept: KeptPoints,
+    register: Register,
     /// Volumes that a drill could not read. They are read back next.
     suspects: BTreeSet<String>,
     verdict: Verdict,
@@ -303,14 +307,22 @@ impl Lookout {
         let is_key_gone =
             matches!(&memory.verdict, Verdict::Intact(newest) if !newest.archive.has_key());
         if depth >= Depth::Point || start >= memory.next_point_read || is_key_gone {
-            // The record is written after its point, so it is read before the points are listed.
-            let Ok(last) = LastPoint::load(&self.site.meta).await else {
+            // The records are written after their points, so they are read before the points are listed.
+            let records = WorkRecords::new(self.site.meta.clone());
+            let (Ok(last), Ok(places)) = tokio::join!(
+                LastPoint::load(&self.site.meta),
+                BackupPlaces::load(&records)
+            ) else {
                 return;
             };
             let expected = last.and_then(|last| last.number_in(&archive));
             let found = Box::pin(self.examine(&mut memory, &archive, expected, depth)).await;
             let (verdict, pause) = match found {
-                Ok(verdict) => (verdict, BUCKET_POINT_INTERVAL),
+                Ok(verdict) => {
+                    let Memory { register, kept, .. } = &mut *memory;
+                    Box::pin(register.update(&self.site, places, archive.history_ms, kept)).await;
+                    (verdict, BUCKET_POINT_INTERVAL)
+                }
                 Err(error) => {
                     // On a deposed leader, the check of the mark fails even if the place is fine.
                     if !self.site.is_writer().await {
@@ -489,7 +501,7 @@ impl Lookout {
             let lost = dependencies::lost_keys(&memory.present, &self.site.keys);
             backup.master_keys = key_ids(needed.difference(&lost));
         }
-        let mut older = key_ids(memory.kept.older_keys().iter());
+        let mut older = key_ids(memory.register.master_keys.iter());
         older.retain(|id| !backup.master_keys.contains(id));
         backup.older_master_keys = older;
     }

@@ -1,8 +1,14 @@
 //! The schedule on a running server.
 
 use cairn_admin_api::status::FullBackup;
+use cairn_census::backup_places::BackupPlaces;
+use cairn_cluster_client::WorkRecords;
 use cairn_crypto::{KeyRing, MasterKey};
+use cairn_testkit::topology::CLUSTER;
 
+use crate::archive::Archive;
+use crate::archive::tests::draft;
+use crate::places::Location;
 use crate::test_server::TestServer;
 
 /// Length of an object that is far larger than the metadata.
@@ -39,6 +45,31 @@ async fn object_is_sent_once_and_again_only_after_the_place_has_lost_it() {
         std::fs::remove_dir_all(history.unwrap().path().join("packs")).unwrap();
     }
     assert!(request(&server).await.mended_ms.is_some());
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn point_of_another_history_keeps_its_master_key() {
+    let directory = tempfile::tempdir().unwrap();
+    let place = tempfile::tempdir().unwrap();
+    let [old, new] = [(); 2].map(|()| MasterKey::generate());
+    let files = Location::Directory(place.path().to_owned()).open();
+    let earlier = Archive::new(files, &KeyRing::new(vec![old.clone()]), CLUSTER, 5);
+    earlier.commit(draft(&earlier, 9).await).await.unwrap();
+    let server = TestServer::start(directory.path()).await;
+
+    server.start_schedule(place.path(), &KeyRing::new(vec![new, old.clone()]));
+
+    let state = server
+        .backup_when(|backup| backup.verified_ms.is_some())
+        .await;
+    assert_eq!(state.older_master_keys, [old.id()]);
+    let records = WorkRecords::new(server.meta.clone());
+    let places = BackupPlaces::load(&records).await.unwrap();
+    assert!(places.former.is_empty());
+    let present = places.present.unwrap();
+    assert!(present.master_keys.contains(&old.id().to_string()));
+    assert_eq!((present.points, present.oldest_point), (2, 9));
     server.stop().await;
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use cairn_census::backup_places::KnownPlace;
 use cairn_crypto::KeyId;
 
 use crate::archive::layout::VolumeSize;
@@ -24,8 +25,11 @@ pub(crate) struct KeptPoints {
 
 /// Result of reading the file of a point.
 enum PointFile {
-    /// Ids of the master keys that a restore needs.
-    Readable(BTreeSet<String>),
+    Readable {
+        /// Ids of the master keys that a restore needs.
+        master_keys: BTreeSet<String>,
+        locked_until_ms: Option<u64>,
+    },
     NeedsKey(KeyId),
     Damaged,
 }
@@ -113,7 +117,7 @@ impl KeptPoints {
         let volumes = self.volumes.values().filter(|volume| volume.is_damaged);
         let ranges: Vec<_> = volumes.flat_map(|volume| &volume.needed_by).collect();
         let damaged = self.points.iter().filter(|(number, file)| match file {
-            PointFile::Readable(_) => ranges.iter().any(|range| range.contains(*number)),
+            PointFile::Readable { .. } => ranges.iter().any(|range| range.contains(*number)),
             PointFile::NeedsKey(_) => false,
             PointFile::Damaged => true,
         });
@@ -127,17 +131,22 @@ impl KeptPoints {
         sealed.count() as u64
     }
 
-    /// Returns the ids of the master keys that the points before the newest one need.
-    pub(crate) fn older_keys(&self) -> BTreeSet<String> {
-        let mut keys = BTreeSet::new();
-        for file in self.points.values().rev().skip(1) {
+    /// Adds the keys and the locks of the points to `place`, and their numbers to `listed`.
+    pub(crate) fn add_to(&self, place: &mut KnownPlace, listed: &mut BTreeSet<u64>) {
+        listed.extend(self.points.keys());
+        for file in self.points.values() {
             match file {
-                PointFile::Readable(needed) => keys.extend(needed.iter().cloned()),
-                PointFile::NeedsKey(id) => keys.extend([id.to_string()]),
-                PointFile::Damaged => {}
+                PointFile::Readable {
+                    master_keys,
+                    locked_until_ms,
+                } => {
+                    place.master_keys.extend(master_keys.iter().cloned());
+                    place.locked_until_ms = place.locked_until_ms.max(*locked_until_ms);
+                }
+                PointFile::NeedsKey(id) => place.master_keys.extend([id.to_string()]),
+                PointFile::Damaged => place.has_unread_points = true,
             }
         }
-        keys
     }
 
     fn keep_only(&mut self, numbers: &BTreeSet<u64>) {
@@ -150,7 +159,7 @@ impl KeptPoints {
         self.volumes.retain(|_, volume| {
             let ranges = volume.needed_by.iter().cloned();
             let mut files = ranges.flat_map(|range| points.range(range));
-            files.any(|(_, file)| matches!(file, PointFile::Readable(_)))
+            files.any(|(_, file)| matches!(file, PointFile::Readable { .. }))
         });
     }
 
@@ -179,7 +188,10 @@ impl KeptPoints {
             let file = match archive.point(number).await {
                 Ok(point) => {
                     self.add_volumes(&point);
-                    PointFile::Readable(point.master_keys())
+                    PointFile::Readable {
+                        master_keys: point.master_keys(),
+                        locked_until_ms: point.lock.until_ms,
+                    }
                 }
                 Err(Error::Key(id)) => PointFile::NeedsKey(id),
                 Err(Error::Damaged(_)) => PointFile::Damaged,
