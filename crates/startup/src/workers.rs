@@ -161,19 +161,15 @@ impl Clients {
         tasks.spawn_essential("lifecycle", lifecycle.run());
     }
 
-    /// Returns the points of the backup of everything; `None` if the process makes no such backup.
-    fn backup_points(
-        &self,
-        places: &Places,
-        keys: Option<&KeyRing>,
-    ) -> Option<Arc<dyn BackupPoints>> {
+    /// Returns the points of the backup of everything. A process that makes none still knows of earlier ones.
+    fn backup_points(&self, places: &Places, keys: Option<&KeyRing>) -> Arc<dyn BackupPoints> {
         let has_points = places.settings.backup_contents == BackupContents::Everything;
-        Some(Arc::new(TierCopyHolders {
-            store: places.shared.backup().filter(|_| has_points)?,
-            keys: keys?.clone(),
+        let store = places.shared.backup().filter(|_| has_points);
+        Arc::new(TierCopyHolders {
+            destination: store.zip(keys.cloned()),
             meta: self.meta.clone(),
             topology: self.topology.clone(),
-        }))
+        })
     }
 
     /// Creates a re-encoder that does all work in this process.

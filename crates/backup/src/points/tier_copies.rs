@@ -1,5 +1,5 @@
 //! Finds the points that refer to freed copies in cold tiers. A point has no bytes of an archived version, so it needs
-//! the copy for as long as it exists.
+//! the copy for as long as it exists. The points of a place that is out of sight may need any copy.
 //!
 //! The order of the reads closes the gap before a commit. The caller has read the freed copies, then the agenda is
 //! read, and then the points are listed. So a point that was frozen before a copy was freed is either unfinished in
@@ -9,8 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-use anyhow::{Result, ensure};
-use cairn_cluster_client::{MetaClient, TopologyCache};
+use anyhow::{Result, bail, ensure};
+use cairn_census::backup_places::BackupPlaces;
+use cairn_census::deletion::{Evidence, Hold, Item};
+use cairn_cluster_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_crypto::KeyRing;
 use cairn_meta::BackupStore;
 use cairn_types::id::GroupId;
@@ -28,10 +30,8 @@ const CLOCK_GRACE_MS: u64 = 60_000;
 
 /// Points of a running store, as the deletion of remote copies sees them. Only reads the place.
 pub struct TierCopyHolders {
-    /// Place of the backup.
-    pub store: Arc<dyn BackupStore>,
-    /// Master keys of this process.
-    pub keys: KeyRing,
+    /// Place of the backup, and the master keys of this process; `None` if it makes no backup of everything.
+    pub destination: Option<(Arc<dyn BackupStore>, KeyRing)>,
     /// Client of the records of the backup.
     pub meta: MetaClient,
     /// Source of the store's id.
@@ -42,12 +42,15 @@ impl TierCopyHolders {
     /// Returns the points of all histories with their numbers, the newest first. Fails if the place lacks the last one
     /// that was written there, as an empty mount point does.
     async fn points(&self) -> Result<Vec<(u64, Archive)>> {
+        let Some((store, keys)) = &self.destination else {
+            return Ok(Vec::new());
+        };
         // The record is written after its point, so it is read before the points are listed.
         let last = LastPoint::load(&self.meta).await?;
-        let last = last.and_then(|last| last.id_at(&self.store.location()));
+        let last = last.and_then(|last| last.id_at(&store.location()));
         let cluster = self.topology.current().topology().cluster;
         let mut points = Vec::new();
-        for archive in Archive::find(&self.store, &self.keys).await? {
+        for archive in Archive::find(store, keys).await? {
             if archive.cluster == cluster {
                 let numbers = archive.numbers().await?.into_iter();
                 points.extend(numbers.map(|number| (number, archive.clone())));
@@ -64,13 +67,37 @@ impl TierCopyHolders {
         Ok(points)
     }
 
+    /// Returns the points at the destination, and the newest one of each other place that may need any copy.
+    async fn points_in_and_out_of_sight(&self) -> Result<(Vec<(u64, Archive)>, Vec<u64>)> {
+        let places = BackupPlaces::load(&WorkRecords::new(self.meta.clone())).await?;
+        let points = self.points().await?;
+        let listed = points.iter().map(|(number, _)| *number).collect();
+        let location = self.destination.as_ref().map(|(store, _)| store.location());
+        let evidence = Evidence {
+            places: Some(&places),
+            destination: location.as_deref(),
+            listed: Some(&listed),
+            ..Evidence::default()
+        };
+        let unseen = match evidence.may_go(Item::ArchivedObject) {
+            Ok(()) => Vec::new(),
+            Err(Hold::Places(unseen)) => unseen.iter().map(|place| place.newest_point).collect(),
+            Err(Hold::Unknown | Hold::NotDue) => bail!("its places are unknown"),
+        };
+        Ok((points, unseen))
+    }
+
     async fn find_holders(
         &self,
         group: GroupId,
         freed: &[UnreferencedCopy],
     ) -> Result<BTreeMap<u128, CopyHolder>> {
-        let is_saving = is_saving(&self.meta).await?;
-        let points = self.points().await?;
+        let is_saving = self.has_destination() && is_saving(&self.meta).await?;
+        let (points, unseen) = self.points_in_and_out_of_sight().await?;
+        if let Some(&number) = unseen.first() {
+            let held = |row: &UnreferencedCopy| (row.copy.id, CopyHolder::Point(number));
+            return Ok(freed.iter().map(held).collect());
+        }
         let mut holders = BTreeMap::new();
         // The last point before the deletion of a version usually has it, and later ones have it only after a step of
         // the clock or in another history.
@@ -112,10 +139,16 @@ impl TierCopyHolders {
 }
 
 impl BackupPoints for TierCopyHolders {
+    fn has_destination(&self) -> bool {
+        self.destination.is_some()
+    }
+
     fn numbers(&self) -> BoxFuture<'_, io::Result<BTreeSet<u64>>> {
         Box::pin(async move {
-            let points = self.points().await.map_err(|error| as_io(&error))?;
-            Ok(points.into_iter().map(|(number, _)| number).collect())
+            let found = self.points_in_and_out_of_sight().await;
+            let (points, unseen) = found.map_err(|error| as_io(&error))?;
+            let listed = points.into_iter().map(|(number, _)| number);
+            Ok(listed.chain(unseen).collect())
         })
     }
 

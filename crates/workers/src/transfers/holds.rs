@@ -14,9 +14,12 @@ use futures::future::BoxFuture;
 /// Time by which the date of a freed copy may precede the moment at which queries return the copy, in milliseconds.
 const COMMIT_GRACE_MS: u64 = 60_000;
 
-/// Points of the backup of everything, in all histories of the store.
+/// Points of the backup of everything, in all histories of the store, and at its former places.
 pub trait BackupPoints: Send + Sync {
-    /// Returns the numbers of the points that exist.
+    /// Whether the other functions read a place outside the store.
+    fn has_destination(&self) -> bool;
+
+    /// Returns the numbers of the points that can hold copies.
     fn numbers(&self) -> BoxFuture<'_, io::Result<BTreeSet<u64>>>;
 
     /// Returns a holder for each of a group's freed copies that has one, by the id of the copy. No point will ever

@@ -45,7 +45,7 @@ const BATCH_LEN: usize = 16;
 struct Pass<'a> {
     transfers: &'a Transfers,
     is_responsible: &'a IsResponsible,
-    points: Option<&'a dyn BackupPoints>,
+    points: &'a dyn BackupPoints,
     grace: Duration,
     /// Newest failure to delete copies, or to read the backup.
     last_error: Option<String>,
@@ -63,17 +63,18 @@ struct SweptGroup {
 
 impl Transfers {
     /// Deletes freed and abandoned copies, forever. `day` is the length of a day of lifecycle rules: no pause or
-    /// grace is longer. `points` is `None` without a backup of everything.
+    /// grace is longer.
     pub fn sweep(
         self,
         is_responsible: IsResponsible,
         day: Duration,
-        points: Option<Arc<dyn BackupPoints>>,
+        points: Arc<dyn BackupPoints>,
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let interval = match points {
-                Some(_) => SWEEP_WITH_BACKUP_INTERVAL,
-                None => SWEEP_INTERVAL,
+            let interval = if points.has_destination() {
+                SWEEP_WITH_BACKUP_INTERVAL
+            } else {
+                SWEEP_INTERVAL
             };
             let interval = polling::scaled(interval).min(day);
             while self.meta.apply_version().await.unwrap_or(0) < LIFECYCLE_VERSION {
@@ -92,7 +93,7 @@ impl Transfers {
                 let mut pass = Pass {
                     transfers: &self,
                     is_responsible: &is_responsible,
-                    points: points.as_deref(),
+                    points: points.as_ref(),
                     grace: ABANDONED_GRACE.min(day),
                     last_error: None,
                     unavailable: BTreeSet::new(),
@@ -139,11 +140,10 @@ impl Transfers {
 impl Pass<'_> {
     /// Lets the groups be swept again whose copies were held by points that are gone.
     async fn notice_deleted_points(&mut self, swept: &mut BTreeMap<GroupId, SweptGroup>) {
-        let has_holds = swept.values().any(|known| known.holds.has_points());
-        let Some(points) = self.points.filter(|_| has_holds) else {
+        if !swept.values().any(|known| known.holds.has_points()) {
             return;
-        };
-        match points.numbers().await {
+        }
+        match self.points.numbers().await {
             Ok(existing) => {
                 for known in swept.values_mut() {
                     known.is_settled &= !known.holds.release(&existing);
@@ -200,11 +200,10 @@ impl Pass<'_> {
         freed: Vec<UnreferencedCopy>,
         holds: &mut Holds,
     ) -> Result<Option<Timestamp>, StepError> {
-        let holders = match self.points.filter(|_| !freed.is_empty()) {
-            Some(points) => points.holders(group, &freed).await,
-            None => Ok(BTreeMap::new()),
-        };
-        let holders = match holders {
+        if freed.is_empty() {
+            return Ok(None);
+        }
+        let holders = match self.points.holders(group, &freed).await {
             Ok(holders) => holders,
             Err(error) => {
                 self.record_backup_failure(&error);

@@ -87,7 +87,7 @@ fn copy_that_was_given_up_and_put_back_is_watched_again() {
 
 #[test]
 fn copies_stay_for_the_points_that_need_them_and_each_restore_looks_for_them() {
-    let pair = Pair::start_with("tier-points", with_backup);
+    let mut pair = Pair::start_with("tier-points", with_backup);
     let server = &pair.server;
     let whole = put_cold(server, "whole", 100 * KIB);
     let parts = Pattern::of("parts", 0, 5 * MIB + 100);
@@ -122,6 +122,41 @@ fn copies_stay_for_the_points_that_need_them_and_each_restore_looks_for_them() {
     }
     eventually(server, || !pair.copies().contains(&needed[1]));
     assert_eq!(pair.copies().len(), 2);
+
+    let mut options = server.options().clone();
+    options
+        .environment
+        .retain(|(name, _)| name != "CAIRN_BACKUP_DESTINATION");
+    pair.server.kill();
+    pair.server = Server::start(&options);
+    assert_copies_outlast_the_destination(&pair);
+}
+
+/// Deletes the two archived objects of a server that has started without its destination.
+fn assert_copies_outlast_the_destination(pair: &Pair) {
+    let server = &pair.server;
+    let is_lost = || server.admin_status().contains("backup-misconfigured");
+    eventually(server, is_lost);
+    for key in ["whole", "parts"] {
+        succeed(server, object("DELETE", key));
+    }
+    run(server, "config unset backup.destination --yes", 0);
+    assert!(!is_lost());
+    let status = || server.admin(&["status"]).stdout;
+    eventually(server, || status().contains("backup forget --place"));
+    assert_eq!(run(server, "fsck", 0)["tiers"][0]["unreferenced_copies"], 2);
+    assert_eq!(pair.copies().len(), 2);
+
+    let place = run(server, "backup", 0)["former_places"][0]["location"].take();
+    let forget = [
+        "backup",
+        "forget",
+        "--place",
+        place.as_str().unwrap(),
+        "--yes",
+    ];
+    assert!(server.admin(&forget).status.success());
+    eventually(server, || pair.copies().is_empty());
 }
 
 /// Stores an object, waits until it is archived, and returns the key of its copy.
