@@ -1,5 +1,6 @@
 """The operator's responses to damage: `cairn recover`, and the steps that its report asks for."""
 
+import json
 import time
 from collections import Counter
 from collections.abc import Callable
@@ -93,6 +94,12 @@ def forget_damaged_points(owner: Owner) -> None:
         owner.machine.admin("backup", "forget", *points, "--yes")
 
 
+def forget_former_places(owner: Owner) -> None:
+    report = json.loads(owner.machine.admin("backup", "--json").stdout or "{}")
+    for place in report.get("former_places", []):
+        owner.machine.admin("backup", "forget", "--place", place["location"], "--yes")
+
+
 def take_census(owner: Owner) -> None:
     owner.machine.admin("census", "--wait")
 
@@ -173,6 +180,7 @@ REMEDIES: dict[str, list[Callable[[Owner], None]]] = {
     "backup-damaged": [forget_damaged_points, forget_damaged_points],
     "backup-failing": [back_up],
     "backup-missing": [back_up],
+    "backup-holding": [forget_former_places],
 }
 
 

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cairn_admin_api::status::{Finding, FindingKind, FullBackup, MasterKeyState, MasterKeyStatus};
+use cairn_admin_api::units::listed;
+use cairn_census::backup_places::BackupPlaces;
+use cairn_census::deletion::{Evidence, Hold, Item};
 use cairn_cluster_client::meta::MetaBackup;
 use cairn_crypto::KeyId;
 use cairn_runtime::Mutex;
@@ -19,6 +22,8 @@ pub struct Backups<'a> {
     pub metadata: Option<&'a MetaBackup>,
     /// State of the backup of everything; `None` without one.
     pub full: Option<&'a FullBackup>,
+    /// Places that have points; `None` if their record could not be read.
+    pub places: Option<&'a BackupPlaces>,
 }
 
 impl Backups<'_> {
@@ -37,13 +42,8 @@ impl Backups<'_> {
             if let Some(reason) = self.need_for(key.id, since_ms) {
                 key.state = MasterKeyState::Needed;
                 key.note = format!("keep it: {reason}");
-            } else if let Some(full) = self.full
-                && full.older_master_keys.contains(&key.id)
-            {
-                key.note = format!(
-                    "move it to your safe place: older backups at {} still need it",
-                    full.location
-                );
+            } else {
+                self.hold_for_older_points(key);
             }
         }
     }
@@ -70,6 +70,31 @@ impl Backups<'_> {
         findings.collect()
     }
 
+    /// Enters the places whose older points need an unused key.
+    fn hold_for_older_points(&self, key: &mut MasterKeyStatus) {
+        let evidence = Evidence {
+            places: self.places,
+            destination: self.full.map(|full| full.location.as_str()),
+            ..Evidence::default()
+        };
+        match evidence.may_go(Item::MasterKey(&key.id.to_string())) {
+            Ok(()) => {}
+            Err(Hold::Places(places)) => {
+                key.needed_at = places.iter().map(|one| one.location.clone()).collect();
+                key.needed_at.dedup();
+                key.note = format!(
+                    "keep it, here or in your safe place: older backups at {} still need it",
+                    listed(&key.needed_at)
+                );
+            }
+            Err(Hold::Unknown | Hold::NotDue) => {
+                key.state = MasterKeyState::Needed;
+                "keep it: the keys of the older backups are not known yet"
+                    .clone_into(&mut key.note);
+            }
+        }
+    }
+
     /// Returns the reason why a backup needs a key that has sealed no secret since `since_ms`.
     fn need_for(&self, id: KeyId, since_ms: u64) -> Option<String> {
         if let Some(full) = self.full
@@ -94,6 +119,8 @@ impl Backups<'_> {
 
 #[cfg(test)]
 mod tests {
+    use cairn_census::backup_places::KnownPlace;
+
     use super::*;
 
     const OLD: KeyId = KeyId::from_u64(1);
@@ -106,12 +133,22 @@ mod tests {
             secrets: 0,
             state,
             note: String::new(),
+            needed_at: Vec::new(),
         }
     }
 
     /// Returns the status of the old key, which has been unused since the time 100.
     fn old_key(metadata: Option<&MetaBackup>, full: Option<&FullBackup>) -> MasterKeyStatus {
-        let backups = Backups { metadata, full };
+        let mut places = BackupPlaces::default();
+        places.present = full.map(|full| KnownPlace {
+            master_keys: (full.older_master_keys.iter().map(ToString::to_string)).collect(),
+            ..KnownPlace::default()
+        });
+        let backups = Backups {
+            metadata,
+            full,
+            places: Some(&places),
+        };
         let unused = UnusedKeys::default();
         let check = |now_ms| {
             let mut keys = [status(OLD, MasterKeyState::Unused)];
@@ -157,6 +194,14 @@ mod tests {
         let key = old_key(None, Some(&full(&[NEW], &[OLD])));
         assert_eq!(key.state, MasterKeyState::Unused);
         assert!(key.note.contains("older backups"), "{}", key.note);
+        assert_eq!(key.needed_at.len(), 1);
+    }
+
+    #[test]
+    fn key_is_needed_while_the_places_are_unknown() {
+        let mut keys = [status(OLD, MasterKeyState::Unused)];
+        Backups::default().hold_keys(&mut keys, &UnusedKeys::default(), 0);
+        assert_eq!(keys[0].state, MasterKeyState::Needed);
     }
 
     #[test]
@@ -167,8 +212,8 @@ mod tests {
         ];
         let count = |backup: FullBackup| {
             let backups = Backups {
-                metadata: None,
                 full: Some(&backup),
+                ..Backups::default()
             };
             backups.check_keys(&keys).len()
         };

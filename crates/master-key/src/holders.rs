@@ -128,6 +128,7 @@ impl KeyHolders {
                 secrets,
                 state,
                 note,
+                needed_at: Vec::new(),
             }
         };
         ids.into_iter().map(status).collect()

@@ -9,7 +9,7 @@
 //! - Stored secrets are sealed again once all processes have the same key first. While their files differ,
 //!   nothing is sealed again.
 //! - A key is unused once it seals no secret, no process has had it first for a while, and the newest backups
-//!   work without it.
+//!   work without it. It may go only when no older point at any known place needs it either.
 //!
 //! The files of master keys are handled by `cairn_startup::keys`.
 //!

@@ -74,6 +74,22 @@ def unmount_the_backup(owner: Owner) -> None:
         owner.mistakes.append(Mistake(UNMOUNTED, mount, ["backup"]))
 
 
+@action(1, ["backup"], when=lambda owner: owner.backup and not owner.mistakes)
+def start_without_the_destination(owner: Owner) -> None:
+    if owner.machine.admin("backup", "now", "--wait").returncode:
+        return
+    places = owner.machine.configuration.places
+    pins = {name: place for name, place in places.items() if place == str(owner.backup)}
+    owner.machine.stop()
+    for name in pins:
+        del places[name]
+    owner.start()
+    owner.expect(lambda status: status.reports({"backup-misconfigured"}), "unnoticed", "the destination is lost")
+    owner.machine.stop()
+    places.update(pins)
+    owner.start()
+
+
 @action(1.5, when=lambda owner: owner.backup and not owner.mistakes)
 def bring_back_a_part(owner: Owner) -> None:
     bring_back_files(owner, owner.machine.admin)

@@ -4,6 +4,7 @@ use cairn_admin_api::status::{
     ClusterStatus, Finding, MasterKeyStatus, STATUS_TIMEOUT, ServerStatus, Subject,
 };
 use cairn_admin_api::units::name_order;
+use cairn_census::backup_places::BackupPlaces;
 use cairn_cluster_client::reports::{ProcessList, ProcessReport, Role, WriteHealth};
 use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::ChosenVoters;
@@ -46,7 +47,8 @@ impl Inspector {
     /// Returns the status as far as the groups and nodes report it, without the list of problems.
     pub(super) async fn survey(&self, layout: &Layout, is_root_led: bool) -> ClusterStatus {
         let topology = layout.topology();
-        let responses = self.query(layout).await;
+        let (responses, places) =
+            futures::join!(self.query(layout), backup::places::read(&self.meta));
         let report = &responses.metadata;
         let list = responses.processes.as_ref();
         let inventory = Inventory::new(layout, responses.storage_nodes);
@@ -55,7 +57,7 @@ impl Inspector {
             self.counter
                 .count(&topology.data_groups, &summary.affected, STATUS_TIMEOUT),
             self.check_root_keys(report),
-            self.check_keys(list, report),
+            self.check_keys(list, report, places.as_ref()),
         );
         let full_backup = backup::views::combine(report);
         let server = self.server_status().map(|server| ServerStatus {
@@ -68,6 +70,7 @@ impl Inspector {
         let (groups, mut findings) =
             metadata::groups::check(&self.meta, layout, report, is_root_led, pending);
         findings.extend(self.check_metadata(layout, report, responses.chosen_voters.as_ref()));
+        findings.extend((places.iter()).flat_map(|all| backup::places::check(all, layout, report)));
         findings.extend(disks::directories::check(server.as_ref(), &storage.disks));
         findings.append(&mut storage.findings);
         findings.extend(self.check_write_quorum(layout, server.is_some(), list));
@@ -168,6 +171,7 @@ impl Inspector {
         &self,
         list: Option<&ProcessList>,
         report: &MetadataReport,
+        places: Option<&BackupPlaces>,
     ) -> (Vec<MasterKeyStatus>, Vec<Finding>) {
         let (mut statuses, mut findings) = self.keys.check_master_keys(list).await;
         let server = self.server_status();
@@ -175,6 +179,7 @@ impl Inspector {
             &mut statuses,
             &self.keys.unused_keys,
             report,
+            places,
             self.meta.clock().now().as_millis(),
         ));
         findings.extend(server.iter().flat_map(keys::copies::check_files));

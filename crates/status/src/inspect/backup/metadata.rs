@@ -5,6 +5,7 @@ use cairn_admin_api::status::{
     BackupActivity, BackupGap, BackupSpace, BackupSummary, Finding, FindingKind, ReadBack,
 };
 use cairn_admin_api::units::{Size, span};
+use cairn_census::backup_places::KnownPlace;
 use cairn_cluster_client::meta::MetaBackup;
 use cairn_types::word::Extensible;
 use serde::{Deserialize, Serialize};
@@ -117,6 +118,9 @@ pub struct Backup {
     /// Value of `held_bytes` above which conversions and transitions wait.
     #[serde(default)]
     pub max_held_bytes: u64,
+    /// Former places of the backup of everything, whose points still keep archived objects and master keys.
+    #[serde(default)]
+    pub former_places: Vec<KnownPlace>,
     /// Parts of the store that no backup covers.
     #[serde(default)]
     pub not_covered: Vec<BackupGap>,

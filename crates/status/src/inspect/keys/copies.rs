@@ -2,6 +2,7 @@
 //! single server. Does no I/O.
 
 use cairn_admin_api::status::{Finding, FindingKind, MasterKeyStatus, ServerStatus, Subject};
+use cairn_census::backup_places::BackupPlaces;
 use cairn_master_key::{Backups, UnusedKeys};
 
 use crate::inspect::backup;
@@ -12,6 +13,7 @@ pub(crate) fn check_backups(
     keys: &mut [MasterKeyStatus],
     unused: &UnusedKeys,
     metadata: &MetadataReport,
+    places: Option<&BackupPlaces>,
     now_ms: u64,
 ) -> Vec<Finding> {
     let writer = backup::metadata::writer(metadata).map(|(_, view)| view);
@@ -25,6 +27,7 @@ pub(crate) fn check_backups(
     let backups = Backups {
         metadata: writer.or_else(any_view),
         full: full.as_ref(),
+        places,
     };
     backups.hold_keys(keys, unused, now_ms);
     backups.check_keys(keys)

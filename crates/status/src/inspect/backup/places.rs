@@ -1,0 +1,107 @@
+//! Findings about places of the backup that the settings no longer name.
+
+use cairn_admin_api::backup::describe_place;
+use cairn_admin_api::printable::quote;
+use cairn_admin_api::status::{Finding, FindingKind, STATUS_TIMEOUT, Subject};
+use cairn_census::backup_places::{BackupPlaces, KnownPlace};
+use cairn_cluster_client::topology::Layout;
+use cairn_cluster_client::{MetaClient, WorkRecords};
+use cairn_config::store_wide::Area;
+use cairn_types::storage_class::StorageClass;
+
+use super::views;
+use crate::inspect::metadata::report::MetadataReport;
+use crate::inspect::settings::is_comparable;
+
+/// Returns the record of the places; `None` if the root group does not reply in time.
+pub async fn read(meta: &MetaClient) -> Option<BackupPlaces> {
+    let records = WorkRecords::new(meta.clone());
+    let loaded = tokio::time::timeout(STATUS_TIMEOUT, BackupPlaces::load(&records)).await;
+    loaded.ok()?.ok()
+}
+
+/// Returns the problem of a store whose nodes all run without the destination that it had, although no operator has
+/// unset it.
+pub fn check_destination(places: &BackupPlaces, metadata: &MetadataReport) -> Option<Finding> {
+    let mut running = metadata.nodes().iter().filter(|node| node.replicas.is_ok());
+    // A node that has not applied the store's settings yet may be about to get the destination.
+    let is_settled = running.clone().next().is_some()
+        && running.all(|node| is_comparable(metadata, node, Area::Backup));
+    let is_lost = is_settled && views::combine(metadata).is_none();
+    places.present.as_ref().filter(|_| is_lost).map(lost)
+}
+
+/// Returns that problem, and a warning for each former place that keeps deleted objects in the cold tiers.
+pub(crate) fn check(
+    places: &BackupPlaces,
+    layout: &Layout,
+    metadata: &MetadataReport,
+) -> Vec<Finding> {
+    // A quiet store neither backs up nor deletes, and has a warning of its own.
+    if layout.controls().is_quiet {
+        return Vec::new();
+    }
+    let mut findings = Vec::from_iter(check_destination(places, metadata));
+    let mut classes = StorageClass::ALL.into_iter();
+    // Until the first look at a destination, its own points count as those of a former place.
+    let is_looked_at = places.present.is_some() || views::combine(metadata).is_none();
+    if is_looked_at && classes.any(|class| layout.tier_of(class).is_some()) {
+        findings.extend(places.former.iter().map(holding));
+    }
+    findings
+}
+
+fn lost(place: &KnownPlace) -> Finding {
+    let location = &place.location;
+    let cause = format!(
+        "the store has backed up to {location}, but now runs without backup.destination, so it makes no backups of \
+         its objects, and deletes nothing from cold tiers"
+    );
+    FindingKind::BackupMisconfigured
+        .about(Subject::Place(location.clone()), cause)
+        .cure(
+            "bring back the variable or the line that named it, or set it with `cairn admin config set`; if no \
+             backup is wanted, run `cairn admin config unset backup.destination`",
+        )
+}
+
+fn holding(place: &KnownPlace) -> Finding {
+    let cause = format!(
+        "deleted objects stay in the cold tiers for a former place of the backup, with {}",
+        describe_place(place)
+    );
+    let location = &place.location;
+    let command = format!("cairn admin backup forget --place {}", quote(location));
+    FindingKind::BackupHolding
+        .about(Subject::Place(location.clone()), cause)
+        .cure_with("when you no longer need that backup, give it up", command)
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_admin_api::status::BackupView;
+
+    use super::*;
+    use crate::inspect::metadata::report::MetaNodeReport;
+    use crate::inspect::metadata::report::example::report;
+
+    #[test]
+    fn lost_destination_is_a_problem_until_it_is_back_or_unwanted() {
+        let is_problem = |places: &BackupPlaces, full_backup| {
+            let node = MetaNodeReport {
+                replicas: Ok(Vec::new()),
+                full_backup,
+                ..report(1, None)
+            };
+            let finding = check_destination(places, &MetadataReport::new(vec![node]));
+            finding.is_some_and(|finding| !finding.warning)
+        };
+        let mut places = BackupPlaces::default();
+        assert!(!is_problem(&places, None));
+        places.present = Some(KnownPlace::at("/a"));
+        assert!(is_problem(&places, None));
+        assert!(!is_problem(&places, Some(BackupView::default())));
+        places.leave();
+        assert!(!is_problem(&places, None));
+    }
+}
