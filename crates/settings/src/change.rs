@@ -164,7 +164,7 @@ impl Keeper {
                 .map_err(ChangeError::Refused)?;
             self.check_places(change, &progress.record, &next, &changed)?;
             if change.test.is_none() && !change.yes {
-                self.require_no_consequences(&progress.record, &next)
+                self.require_no_consequences(change, &progress.record, &next)
                     .await?;
             }
             let mut outcome = ChangeOutcome {
@@ -179,6 +179,7 @@ impl Keeper {
                 outcome.revision = progress.record.revision;
                 tracing::info!(settings = ?outcome.changed, "changed the store's settings");
             }
+            self.leave_destination(change, &progress.record).await?;
             Ok(outcome)
         })
     }

@@ -18,11 +18,13 @@
 //! - `keeper` follows the record in one process, and adopts agreed pins on the leader.
 //! - `change` checks, tries and stores an operator's change.
 //! - `consequences` lists the effects of a change that need the operator's consent.
+//! - `destination` handles a change that leaves the backup's place.
 //! - `report` lists the settings for an operator.
 //! - `restored` reads the settings of a store that is being restored.
 
 mod change;
 mod consequences;
+mod destination;
 mod keeper;
 mod record;
 mod report;

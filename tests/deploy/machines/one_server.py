@@ -154,7 +154,7 @@ class OneServer(MachineTest):
         )
         self.assertIn("add --keep-data", self.refusal(forgetful))
         self.assertIn("add --keep-data", self.refusal("cairn-cluster up ~/my-cluster cairn1 cairn2 cairn3"))
-        self.server.shell("cairn admin config unset backup.destination")
+        self.server.shell("cairn admin config unset backup.destination --yes")
         self.operate(block(SETUP, "--keep-data"))
         self.assertNotEqual(self.server.attempt("systemctl start cairn").returncode, 0)
         wait_until(lambda: self.status()["survives"].get("nodes") == 1, "a machine may fail", interval_seconds=1)

@@ -56,11 +56,14 @@ fn backup_and_alerts_are_tried_apply_at_once_and_outlast_a_restart() {
     assert_eq!(shown(&server, "alerts.webhooks.chat.url"), ["***", "store"]);
     assert!(!format!("{outcome} {log}").contains("hush"));
 
-    run(
-        &server,
-        "config unset backup.destination alerts.webhooks.chat",
-        0,
-    );
+    let left = format!("at {}, the newest", place.display());
+    let other = format!("config set backup.destination={}", scratch.path().display());
+    assert_refused(&server, &other, &left);
+    let unset = "config unset backup.destination alerts.webhooks.chat";
+    assert_refused(&server, unset, &left);
+    run(&server, &format!("{unset} --yes"), 0);
+    assert!(server.admin(&["backup"]).stdout.contains(&left));
+    run(&server, "backup verify --wait", 2);
     assert_refused(&server, "backup list", "no backup of everything");
     assert_refused(&server, "alerts test", "no channel is set");
 }
