@@ -76,7 +76,8 @@ impl Record {
                 return true;
             }
             entry.is_pinned = false;
-            name == RETENTION && entry.text.as_deref().is_some_and(is_long_retention)
+            name == KEEP
+                || (name == RETENTION && entry.text.as_deref().is_some_and(is_long_retention))
         });
         for (name, pin) in pins.iter().filter(|(name, _)| area.has(name)) {
             let entry = self.entries.entry(name.clone()).or_default();
@@ -243,6 +244,14 @@ mod tests {
             assert_eq!(on_node(&record, Area::Backup, &[]), values(left));
             assert!(record.unadopted(Area::Backup, &Values::new()).is_empty());
         }
+    }
+
+    #[test]
+    fn kept_periods_outlast_their_line() {
+        let keep = (KEEP, "monthly:12");
+        let mut record = agreed(&[(DESTINATION, "/a"), keep]);
+        record.adopt(Area::Backup, &Values::new());
+        assert_eq!(on_node(&record, Area::Backup, &[]), values(&[keep]));
     }
 
     #[test]
