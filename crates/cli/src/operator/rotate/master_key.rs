@@ -12,6 +12,7 @@ use std::io::{self, IsTerminal};
 
 use anyhow::{Context, Result, bail, ensure};
 use cairn_admin_api::status::{ClusterStatus, MasterKeyState, MasterKeyStatus, NodeRole};
+use cairn_admin_api::units::listed;
 use cairn_crypto::{KeyId, MasterKey, parse_keys};
 
 use super::Outcome;
@@ -40,7 +41,10 @@ pub(super) fn rotate(site: &dyn Site, waiter: &Waiter, makes_key: bool) -> Resul
     install(&files, &keys, &keys)?;
 
     let ids: Vec<KeyId> = keys.iter().map(MasterKey::id).collect();
-    let needed = waiter.until(|| needed_keys(&site.status()?, &ids))?;
+    let (needed, status) = waiter.until(|| {
+        let status = site.status()?;
+        Ok((needed_keys(&status, &ids)?, status))
+    })?;
     let (kept, unused): (Vec<_>, Vec<_>) = keys
         .iter()
         .cloned()
@@ -51,7 +55,7 @@ pub(super) fn rotate(site: &dyn Site, waiter: &Waiter, makes_key: bool) -> Resul
     install(&files, &kept, &keys)?;
     waiter.until(|| require_unloaded(&site.status()?, &unused))?;
     next.remove()?;
-    Ok(outcome(&files.main, &kept, &unused))
+    Ok(outcome(&files.main, &status, &kept, &unused))
 }
 
 /// Returns the keys of all files, each once, beginning with those of the main file.
@@ -159,11 +163,21 @@ fn needed_keys(status: &ClusterStatus, ids: &[KeyId]) -> Result<Vec<KeyId>> {
             _ => bail!("the processes have not loaded the changed keys yet"),
         }
     }
-    let of_backups = status
-        .full_backup
-        .iter()
-        .flat_map(|backup| &backup.older_master_keys);
+    let of_backups = ids.iter().filter(|id| !needed_at(status, **id).is_empty());
     Ok(ids.iter().take(1).chain(of_backups).copied().collect())
+}
+
+/// Returns the places whose older backups need a key. The status has no state of a key that no process has loaded.
+fn needed_at(status: &ClusterStatus, id: KeyId) -> Vec<String> {
+    let key = status.master_keys.iter().find(|key| key.id == id);
+    let known = key.map(|key| key.needed_at.clone());
+    known
+        .filter(|places| !places.is_empty())
+        .unwrap_or_else(|| {
+            let backups = status.full_backup.iter();
+            let needing = backups.filter(|backup| backup.older_master_keys.contains(&id));
+            needing.map(|backup| backup.location.clone()).collect()
+        })
 }
 
 fn require_unloaded(status: &ClusterStatus, removed: &[MasterKey]) -> Result<()> {
@@ -174,19 +188,25 @@ fn require_unloaded(status: &ClusterStatus, removed: &[MasterKey]) -> Result<()>
     Ok(())
 }
 
-fn outcome(main: &StoredFile, kept: &[MasterKey], removed: &[MasterKey]) -> Outcome {
+fn outcome(
+    main: &StoredFile,
+    status: &ClusterStatus,
+    kept: &[MasterKey],
+    removed: &[MasterKey],
+) -> Outcome {
     let ids: Vec<String> = kept.iter().map(|key| key.id().to_string()).collect();
-    let described = ids.iter().enumerate().map(|(position, id)| match position {
+    let described = kept.iter().map(MasterKey::id).enumerate().map(|(position, id)| match position {
         0 => format!("The master key is now {id}. Keep a copy of {main} in your safe place."),
         _ => format!(
-            "The old key {id} stays in there, because older backups need it. When they have expired, the next rotation \
-             removes it, and so does this command with --finish."
+            "The old key {id} stays in there, because older backups at {} need it. When they are gone or \
+             forgotten, the next rotation removes it, and so does this command with --finish.",
+            listed(&needed_at(status, id))
         ),
     });
     let of_removed = removed.iter().map(|key| {
         let former = former(main, key);
         format!(
-            "The old key is now {former}. Delete that unless you have an earlier backup elsewhere."
+            "The old key is now {former}. No backup that the store has made and kept needs it, but a copy of an earlier backup would."
         )
     });
     Outcome {
@@ -240,6 +260,7 @@ mod tests {
                 secrets: 1,
                 state: MasterKeyState::Current,
                 note: String::new(),
+                needed_at: Vec::new(),
             }],
             nodes: Vec::new(),
             full_backup: None,
