@@ -10,6 +10,9 @@ use super::Site;
 /// Time of work below which its rate is not known.
 const MEASURED_MIN: Duration = Duration::from_secs(2);
 
+/// Time after which the rate counts however little is done. A start is slow, because it reads the lists of the place.
+const START_GRACE: Duration = Duration::from_mins(1);
+
 /// Work in progress.
 pub(crate) struct Progress<'a> {
     site: &'a Site,
@@ -51,7 +54,8 @@ fn time_left_ms(elapsed: Duration, done_bytes: u64, total_bytes: u64) -> Option<
     let left_bytes = total_bytes.checked_sub(done_bytes)?;
     let product = u128::from(left_bytes) * u128::from(millis(elapsed));
     let left_ms = u64::try_from(product.checked_div(done_bytes.into())?).ok()?;
-    (elapsed >= MEASURED_MIN).then_some(left_ms)
+    let has_begun = done_bytes >= total_bytes / 20 || elapsed >= START_GRACE;
+    (elapsed >= MEASURED_MIN && has_begun).then_some(left_ms)
 }
 
 #[cfg(test)]
@@ -64,6 +68,7 @@ mod tests {
             (10, 100, 400, Some(30_000)),
             (1, 100, 400, None),
             (10, 0, 400, None),
+            (10, 1, 400, None),
             (10, 100, 0, None),
         ] {
             let elapsed = Duration::from_secs(seconds);

@@ -108,8 +108,10 @@ impl<'a> ProgressDisplay<'a> {
         };
         let done = total - progress.left;
         self.samples
-            .retain(|(time, _)| *time + RATE_INTERVAL >= now);
-        self.samples.push_back((now, done));
+            .retain(|(time, earlier)| *time + RATE_INTERVAL >= now && *earlier <= done);
+        if total > 0 {
+            self.samples.push_back((now, done));
+        }
         let amount = |count: u64| match progress.unit {
             Unit::Bytes => Size(count).to_string(),
             Unit::Items(name) if count == 1 => format!("1 {}", name.trim_end_matches('s')),
@@ -131,7 +133,10 @@ impl<'a> ProgressDisplay<'a> {
         if gained > 0 && millis > 0 {
             parts.push(format!("{}/s", amount(scale(1000, gained, millis))));
             let seconds = scale(millis, progress.left, gained).div_ceil(1000);
-            parts.push(format!("{} left", time_left(seconds)));
+            // The first seconds of a work show little of its rate.
+            if gained >= total / 20 || now.saturating_sub(since) >= RATE_INTERVAL / 2 {
+                parts.push(format!("{} left", time_left(seconds)));
+            }
         }
         parts.extend((!progress.note.is_empty()).then(|| progress.note.clone()));
         if parts.is_empty() {
@@ -208,5 +213,13 @@ mod tests {
         assert_eq!(first, "drain: 0 % of 400.0 MiB");
         let second = display.describe(&bytes(300 << 20), Duration::from_secs(10));
         assert_eq!(second, "drain: 25 % of 400.0 MiB, 10.0 MiB/s, 30 s left");
+    }
+
+    #[test]
+    fn slow_start_has_no_time_left() {
+        let mut display = ProgressDisplay::new("backup");
+        display.describe(&bytes(400 << 20), Duration::ZERO);
+        let line = display.describe(&bytes(399 << 20), Duration::from_secs(5));
+        assert!(!line.contains("left"), "{line}");
     }
 }
