@@ -118,7 +118,8 @@ fn disks_alone_restore_all_metadata_after_an_election_a_drain_and_the_loss_of_a_
     cluster.admin_stdout(&["metadata-group", "transfer-leader", "0"]);
     kept.extend(write(&runtime, &cluster, "in-log"));
     let callers = user_and_session(&cluster.roots()[0], "in-log");
-    let second = json(&cluster, &["backup", "verify", "--wait"], 0);
+    let second = json(&cluster, &["backup", "verify", "--wait"], 2);
+    assert!(second["request_error"].is_null(), "{second}");
     assert_eq!(second["snapshot_ms"], first["snapshot_ms"]);
     cluster.run(&["add", "storage"]);
     cluster.run(&["remove", "storage-1"]);

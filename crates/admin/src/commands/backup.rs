@@ -9,9 +9,13 @@ use cairn_admin_api::backup::{
     PruneRequest, PruneReview,
 };
 use cairn_admin_api::status::{BackupGapKind, FindingKind, FullBackup};
+use cairn_admin_api::units::Time;
+use cairn_census::backup_places::BackupPlaces;
+use cairn_census::deletion::{Evidence, Hold, Item, StoreTime};
+use cairn_cluster_client::WorkRecords;
 use cairn_status::inspect::backup::history::{NO_BACKUP_WHILE_QUIET, follows_from_quiet};
 use cairn_status::inspect::backup::metadata::{Backup, NO_BACKUP, writer};
-use cairn_status::inspect::backup::{everything, gaps, views};
+use cairn_status::inspect::backup::{everything, gaps, places, views};
 use cairn_status::inspect::metadata::query::query_meta_nodes;
 use cairn_status::inspect::metadata::report::MetadataReport;
 use serde::de::DeserializeOwned;
@@ -56,6 +60,11 @@ pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
         metadata = query(manager).await;
     }
     let mut backup = describe(manager, &metadata);
+    if let Some(known) = places::read(&manager.meta).await {
+        let lost = places::check_destination(&known, &metadata);
+        backup.findings.extend(lost);
+        backup.former_places = known.former;
+    }
     if manager.topology.current().controls().is_quiet
         && backup.location.is_some()
         && !backup.is_on_disks
@@ -300,8 +309,43 @@ pub(crate) async fn review_pruning(
 
 /// Passes an order to delete points to the node that writes the backup.
 pub(crate) async fn prune(admin: &Admin, order: PruneOrder) -> Result<(), ChangeError> {
+    if let Some(location) = &order.former_place {
+        return forget_place(&admin.manager, location).await;
+    }
     let call = BackupCall::Prune(order);
     repeat_during_election(admin, || admin.manager.call_backup(&call)).await
+}
+
+/// Gives up the points at a former place, unless they are locked. Needs no destination, and touches no place.
+async fn forget_place(manager: &ClusterManager, location: &str) -> Result<(), ChangeError> {
+    let records = WorkRecords::new(manager.meta.clone());
+    let mut known = BackupPlaces::load(&records).await?;
+    let named = known.former.extract_if(.., |place| place.is_at(location));
+    let Some(locked_until_ms) = named.map(|place| place.locked_until_ms).max() else {
+        let reason = "the backup has no such former place: `cairn admin backup` lists them";
+        return Err(ChangeError::NoSuch(reason.to_owned()));
+    };
+    let layout = manager.layout().await?;
+    let evidence = Evidence {
+        time: StoreTime::read(&manager.meta, &layout.topology().data_groups).await,
+        ..Evidence::default()
+    };
+    let points = Item::Point {
+        expiry_ms: 0,
+        locked_until_ms,
+    };
+    evidence.may_go(points).map_err(|hold| match hold {
+        Hold::Unknown => ChangeError::Unavailable(
+            "nothing was changed, because a metadata group does not reply".to_owned(),
+        ),
+        Hold::NotDue | Hold::Places(_) => ChangeError::Refused(format!(
+            "nothing was changed: the points there are locked until {}",
+            Time(locked_until_ms.unwrap_or(0))
+        )),
+    })?;
+    known.store(&records).await?;
+    tracing::info!(location, "an operator gave up a former place of the backup");
+    Ok(())
 }
 
 /// Sends a call that changes nothing, so that its outcome is never unknown.

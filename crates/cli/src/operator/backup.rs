@@ -7,17 +7,20 @@ mod points;
 mod pruning;
 mod restore;
 
+use std::cell::Cell;
 use std::fmt;
 use std::process::ExitCode;
 
 use anyhow::Result;
 use cairn_admin::backup::{BackupRequest, REQUEST_PATH, STATUS_PATH};
+use cairn_admin_api::backup::describe_place;
 use cairn_admin_api::status::{BackupActivity, ReadBack};
 use cairn_admin_api::units::{Seconds, Size, Time, counted, span};
 use cairn_config::Period;
 use cairn_status::inspect::backup::metadata::{Backup, NO_BACKUP};
 use clap::{Args, Subcommand};
 
+use super::consent::Consent;
 use super::progress::{Progress, Unit};
 use super::steps::Waited;
 use super::wait::WaitArguments;
@@ -29,6 +32,17 @@ use crate::text::Text;
 pub(crate) struct BackupArguments {
     #[command(subcommand)]
     command: Option<BackupCommand>,
+}
+
+/// Options of `cairn admin backup now`.
+#[derive(Debug, Args)]
+struct NowArguments {
+    #[command(flatten)]
+    wait: WaitArguments,
+    /// In a full place, delete points beyond the present retention without a confirmation. Without a terminal, none is
+    /// deleted without this.
+    #[arg(long, requires = "wait")]
+    yes: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -51,11 +65,12 @@ enum BackupCommand {
     /// verifies it.
     ///
     /// With --wait, a backup that does not fit takes the space of points that only an earlier, longer retention keeps.
-    /// The command lists them first, and requires a confirmation only in a terminal.
-    Now(WaitArguments),
+    /// The command lists them first, and requires a confirmation.
+    Now(NowArguments),
     /// Make a backup now, and read all of its files back.
     ///
-    /// Its metadata is restored into a temporary directory, on the node that writes the backup.
+    /// Its metadata is restored into a temporary directory, on the node that writes the backup. With --wait, exits
+    /// with 2 if the only backup is that of the metadata on the store's own disks.
     Verify(WaitArguments),
     /// Rehearse the restore of a point, and change nothing.
     ///
@@ -65,6 +80,7 @@ enum BackupCommand {
     /// Delete points before they expire, and free their space.
     ///
     /// Shows them, and requires a confirmation. The newest point, the last good one and locked ones cannot be deleted.
+    /// With --place, gives up a former destination instead.
     Forget(pruning::ForgetArguments),
     /// Delete the expired points and all files that no point needs, now.
     ///
@@ -74,8 +90,12 @@ enum BackupCommand {
 }
 
 pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
+    let mut consent = Consent::default();
     let (wait, is_verify_only) = match &arguments.command {
-        Some(BackupCommand::Now(wait)) => (wait, false),
+        Some(BackupCommand::Now(now)) => {
+            consent.yes = now.yes;
+            (&now.wait, false)
+        }
         Some(BackupCommand::Verify(wait)) => (wait, true),
         Some(BackupCommand::Browse(arguments)) => return browse::run(cli, arguments),
         Some(BackupCommand::Restore(arguments)) => return restore::run(cli, arguments),
@@ -93,7 +113,7 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
     // The shortfall is an estimate. Each round deletes a point, so the rounds end.
     while wait.wait && !is_verify_only && !waited.is_timed_out && waited.last.shortening_makes_room
     {
-        match pruning::make_room(cli, wait.timeout.map(Period::get)) {
+        match pruning::make_room(cli, consent, wait.timeout.map(Period::get)) {
             Ok(true) => waited = back_up(cli, wait, is_verify_only)?,
             Ok(false) => break,
             Err(error) => {
@@ -104,8 +124,14 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
     }
     let backup = &waited.last;
     cli.print(backup, || backup.text())?;
-    let has_failed =
-        backup.request_error.is_some() || backup.log_error.is_some() || !backup.is_sound();
+    let lacks_destination = is_verify_only && wait.wait && backup.is_on_disks;
+    if lacks_destination {
+        report_line("no backup of the objects was verified, because backup.destination is not set");
+    }
+    let has_failed = backup.request_error.is_some()
+        || backup.log_error.is_some()
+        || !backup.is_sound()
+        || lacks_destination;
     Ok(exit_code(
         !(waited.is_timed_out || (wait.wait && has_failed)),
     ))
@@ -130,16 +156,18 @@ fn back_up(cli: &Cli, wait: &WaitArguments, is_verify_only: bool) -> Result<Wait
         begun = Some(requested.clone());
         Ok(requested)
     };
+    let highest_percent = Cell::new(0);
     wait.follow("backup", poll, |backup| {
         let is_pending = backup.is_requested || backup.is_starting;
-        (is_pending && backup.log_error.is_none()).then(|| progress(backup))
+        (is_pending && backup.log_error.is_none()).then(|| progress(backup, &highest_percent))
     })
 }
 
 impl Text for Backup {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(location) = &self.location else {
-            return writeln!(f, "{NO_BACKUP}");
+            writeln!(f, "{NO_BACKUP}")?;
+            return write_former_places(self, f);
         };
         let age = |time: Option<u64>, otherwise: &str| match time {
             Some(time) => format!("{} ago", span(self.now_ms.saturating_sub(time))),
@@ -196,8 +224,22 @@ impl Text for Backup {
             }
             None => {}
         }
+        write_former_places(self, f)?;
         write_shortcomings(self, f)
     }
+}
+
+fn write_former_places(backup: &Backup, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    for place in &backup.former_places {
+        writeln!(f, "left behind {}", describe_place(place))?;
+    }
+    if backup.former_places.is_empty() {
+        return Ok(());
+    }
+    writeln!(
+        f,
+        "            archived objects and master keys stay for those until `cairn admin backup forget --place`"
+    )
 }
 
 /// Writes the parts that no backup covers, the findings, and the failure of the last request.
@@ -292,13 +334,24 @@ fn lock_text(backup: &Backup) -> String {
     }
 }
 
-fn progress(backup: &Backup) -> Progress {
-    let total = backup.activity.as_ref().map_or(0, |_| total_bytes(backup));
-    Progress {
-        left: total.saturating_sub(backup.activity_bytes),
-        total,
-        unit: Unit::Bytes,
-        note: activity_text(backup).unwrap_or_default(),
+/// Returns the progress of a request. Only the copying has a share, and only while that grows, because each later step
+/// corrects the estimate. `highest_percent` is the largest share so far.
+fn progress(backup: &Backup, highest_percent: &Cell<u64>) -> Progress {
+    let note = activity_text(backup).unwrap_or_default();
+    let total = total_bytes(backup);
+    let activity = backup.activity.as_ref();
+    let is_copying = activity.is_some_and(|activity| *activity == BackupActivity::Snapshot);
+    match backup.activity_bytes.saturating_mul(100).checked_div(total) {
+        Some(percent @ ..100) if is_copying && percent >= highest_percent.get() => {
+            highest_percent.set(percent);
+            Progress {
+                left: total - backup.activity_bytes,
+                total,
+                unit: Unit::Bytes,
+                note,
+            }
+        }
+        _ => Progress::left(0, Unit::Bytes, note + &time_left(backup.time_left_ms)),
     }
 }
 
@@ -324,4 +377,30 @@ fn activity_text(backup: &Backup) -> Option<String> {
         Some(BackupActivity::Snapshot) => format!("writing a snapshot, {amount}"),
         Some(BackupActivity::Verify) | None => format!("verifying, {amount}"),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn share_of_a_backup_never_falls() {
+        let highest_percent = Cell::new(0);
+        for (activity, done, total, left) in [
+            (BackupActivity::Snapshot, 66, 100, Some(34)),
+            (BackupActivity::Snapshot, 100, 100, None),
+            (BackupActivity::Snapshot, 100, 200, None),
+            (BackupActivity::Snapshot, 150, 200, Some(50)),
+            (BackupActivity::Verify, 0, 200, None),
+        ] {
+            let backup = Backup {
+                activity: Some(activity.into()),
+                activity_bytes: done,
+                activity_total_bytes: total,
+                ..Backup::default()
+            };
+            let shown = progress(&backup, &highest_percent);
+            assert_eq!((shown.total > 0).then_some(shown.left), left);
+        }
+    }
 }

@@ -6,14 +6,14 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use cairn_admin::backup::STATUS_PATH;
 use cairn_admin_api::backup::{
-    PRUNE_PATH, PruneOrder, PruneRequest, PruneReview, REVIEW_PRUNING_PATH,
+    PRUNE_PATH, PruneOrder, PruneRequest, PruneReview, REVIEW_PRUNING_PATH, describe_place,
 };
 use cairn_admin_api::units::{Size, Time, counted};
 use cairn_status::inspect::backup::metadata::Backup;
 use clap::Args;
 use serde::Serialize;
 
-use crate::operator::consent::{Consent, is_interactive};
+use crate::operator::consent::Consent;
 use crate::operator::progress::{Progress, Unit};
 use crate::operator::steps::Driver;
 use crate::operator::wait::request;
@@ -24,8 +24,12 @@ use crate::text::Table;
 #[derive(Debug, Args)]
 pub(super) struct ForgetArguments {
     /// Numbers or times of points, from `cairn admin backup list`.
-    #[arg(required = true, value_name = "POINT")]
+    #[arg(required_unless_present = "place", value_name = "POINT")]
     points: Vec<String>,
+    /// Give up all points at this former backup.destination, so that they keep no archived object and no master key.
+    /// Its files are not touched.
+    #[arg(long, value_name = "PATH_OR_URL", conflicts_with = "points")]
+    place: Option<String>,
     #[command(flatten)]
     consent: Consent,
 }
@@ -51,6 +55,9 @@ struct Report {
 }
 
 pub(super) fn forget(cli: &Cli, arguments: &ForgetArguments) -> Result<ExitCode> {
+    if let Some(location) = &arguments.place {
+        return forget_place(cli, location, arguments.consent);
+    }
     let wanted = PruneRequest {
         forget: arguments.points.clone(),
         ..PruneRequest::default()
@@ -66,11 +73,9 @@ pub(super) fn prune(cli: &Cli, arguments: &PruneArguments) -> Result<ExitCode> {
     run(cli, &wanted, arguments.consent)
 }
 
-/// Deletes as many points beyond the present retention as the failed backup needs, after a preview on standard error.
+/// Deletes as many points beyond the present retention as the failed backup needs, with the operator's consent.
 /// Returns whether there were any.
-///
-/// Only a terminal must confirm: scripts for earlier releases rely on a lower retention taking effect with their next backup.
-pub(super) fn make_room(cli: &Cli, timeout: Option<Duration>) -> Result<bool> {
+pub(super) fn make_room(cli: &Cli, consent: Consent, timeout: Option<Duration>) -> Result<bool> {
     let wanted = PruneRequest {
         makes_room: true,
         ..PruneRequest::default()
@@ -82,14 +87,42 @@ pub(super) fn make_room(cli: &Cli, timeout: Option<Duration>) -> Result<bool> {
     report_line(
         "the place is full, and the backup needs the space of points that the present retention would not keep:",
     );
-    if is_interactive() {
-        Consent::default().require(&report.text())?;
-    } else {
-        report.text().lines().for_each(report_line);
-    }
+    report.text().lines().for_each(report_line);
+    consent.require("")?;
     delete(cli, &report, timeout)?;
     report_line("deleted these points; backing up again");
     Ok(true)
+}
+
+fn forget_place(cli: &Cli, location: &str, consent: Consent) -> Result<ExitCode> {
+    let backup: Backup = request(async || cli.api.get(STATUS_PATH).await)?;
+    let mut places = backup.former_places;
+    places.retain(|place| place.is_at(location));
+    ensure!(
+        !places.is_empty(),
+        "the backup has no such former place: `cairn admin backup` lists them"
+    );
+    let described: Vec<String> = places.iter().map(describe_place).collect();
+    let text = |verb: &str| {
+        format!(
+            "{verb} {}: the archived objects that only they need are deleted from the cold tiers, and their master \
+             keys no longer count as needed\n",
+            described.join(", and ")
+        )
+    };
+    let mut outcome = text("would give up");
+    if !consent.dry_run {
+        consent.require(&outcome)?;
+        let order = PruneOrder {
+            former_place: Some(location.to_owned()),
+            ..PruneOrder::default()
+        };
+        request(async || cli.api.post::<()>(PRUNE_PATH, &order).await)?;
+        outcome = text("gave up");
+    }
+    let report = serde_json::json!({"former_places": places, "is_deleted": !consent.dry_run});
+    cli.print(&report, || outcome.clone())?;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn run(cli: &Cli, wanted: &PruneRequest, consent: Consent) -> Result<ExitCode> {
@@ -120,6 +153,7 @@ fn delete(cli: &Cli, report: &Report, timeout: Option<Duration>) -> Result<()> {
     let order = PruneOrder {
         points: review.points.iter().map(|point| point.number).collect(),
         shortens_through: review.newest_point.filter(|_| report.shortens),
+        former_place: None,
     };
     request(async || cli.api.post::<()>(PRUNE_PATH, &order).await)?;
     let progress = |backup: &Backup| {

@@ -157,7 +157,11 @@ fn full_bucket_is_announced_and_only_an_operator_makes_room_with_unexpired_point
     });
     assert!(listed(&server).ends_with(&points));
 
-    let ran = server.admin(&["backup", "now", "--wait", "--json"]);
+    let refused = server.admin(&["backup", "now", "--wait"]);
+    assert_eq!(refused.status.code(), Some(2), "{}", refused.stderr);
+    assert!(refused.stderr.contains("--yes") && listed(&server).ends_with(&points));
+
+    let ran = server.admin(&["backup", "now", "--wait", "--yes", "--json"]);
     assert_eq!(ran.status.code(), Some(0), "{}{}", ran.stdout, ran.stderr);
     let is_previewed = ran.stderr.contains(&points[0].to_string());
     assert!(is_previewed, "{}", ran.stderr);
