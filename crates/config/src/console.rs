@@ -5,11 +5,14 @@ mod base_url;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use cairn_runtime::Secret;
+use cairn_runtime::{Secret, text};
 use cairn_types::console_paths::is_reserved_path;
 use serde::{Deserialize, Serialize};
 
 use crate::{Config, ConfigError};
+
+/// Maximum length of the file with the token of the metrics, in bytes.
+const TOKEN_FILE_LEN_MAX: u64 = 4096;
 
 pub use base_url::{BaseUrl, UrlError};
 
@@ -59,8 +62,9 @@ impl ConsoleSection {
                 format!("cannot be used: {}: {reason}", path.display()),
             )
         };
-        let text = std::fs::read_to_string(path).map_err(|error| invalid(&error.to_string()))?;
-        let token = text.trim();
+        let content = text::read_file(path, TOKEN_FILE_LEN_MAX)
+            .map_err(|error| invalid(&error.to_string()))?;
+        let token = content.trim();
         if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(invalid("expected one word of ASCII characters"));
         }

@@ -20,4 +20,7 @@ mod tls;
 pub use guard::AddressGuard;
 pub use http_client::{ByteStream, HttpClient};
 pub use tcp::{Proxy, connect};
-pub use tls::{start_tls, tls_algorithms, tls_config, tls_config_from_pem, tls_config_with_system};
+pub use tls::{
+    read_pem_file, start_tls, tls_algorithms, tls_config, tls_config_from_pem,
+    tls_config_with_system,
+};

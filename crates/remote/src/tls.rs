@@ -1,6 +1,7 @@
 //! Verification of the certificates of servers.
 
-use std::io;
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -19,6 +20,9 @@ use tokio_rustls::rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, InvalidMessage, RootCertStore,
     SignatureScheme,
 };
+
+/// Maximum length of a PEM file in bytes. Debian's bundle of all public CAs has about 220 KiB.
+const PEM_LEN_MAX: u64 = 4 << 20;
 
 /// Returns the algorithms of TLS. They include no post-quantum key exchange.
 #[expect(
@@ -59,9 +63,32 @@ pub fn tls_config_with_system(ca_file: &Path) -> io::Result<Arc<ClientConfig>> {
     trusting(certificates)
 }
 
+/// Returns the bytes of a PEM file, whose comments may have any encoding. Blocks.
+///
+/// # Errors
+/// When the file cannot be read, is too long, or is a device or a pipe, whose reading might never end. The error does
+/// not name the file.
+pub fn read_pem_file(file: &Path) -> io::Result<Vec<u8>> {
+    if !fs::metadata(file)?.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    let mut bytes = Vec::new();
+    let mut source = File::open(file)?.take(PEM_LEN_MAX + 1);
+    source.read_to_end(&mut bytes)?;
+    if source.limit() == 0 {
+        let reason = format!("it is longer than {PEM_LEN_MAX} bytes");
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, reason));
+    }
+    Ok(bytes)
+}
+
 fn read_certificates(file: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
-    CertificateDer::pem_file_iter(file)
-        .and_then(Iterator::collect)
+    let parse = |pem: Vec<u8>| {
+        let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
+        certificates.map_err(io::Error::other)
+    };
+    read_pem_file(file)
+        .and_then(parse)
         .map_err(|error| io::Error::other(format!("cannot read {}: {error}", file.display())))
 }
 
@@ -196,6 +223,19 @@ mod tests {
     use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
 
     use super::*;
+
+    #[test]
+    fn file_of_certificates_must_be_regular_and_short() {
+        let large = tempfile::NamedTempFile::new().unwrap();
+        large.as_file().set_len(PEM_LEN_MAX + 1).unwrap();
+        for (file, expected) in [
+            (Path::new("/dev/zero"), "regular"),
+            (large.path(), "longer"),
+        ] {
+            let error = tls_config(file).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
 
     #[test]
     fn self_signed_ca_must_be_trusted_current_and_for_the_host() {

@@ -114,7 +114,8 @@ async fn read_bytes<const N: usize>(paths: &[PathBuf; N]) -> Result<[Vec<u8>; N]
     let reading = threads::spawn_blocking(move || {
         let mut files = [const { Vec::new() }; N];
         for (bytes, path) in files.iter_mut().zip(&paths) {
-            *bytes = std::fs::read(path).with_context(|| format!("read {}", path.display()))?;
+            *bytes = cairn_remote::read_pem_file(path)
+                .with_context(|| format!("read {}", path.display()))?;
         }
         anyhow::Ok(files)
     });
