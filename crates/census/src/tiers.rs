@@ -9,6 +9,8 @@
 //!
 //! Each record has one writer, or a value that may be written twice, so no write needs a condition.
 
+mod contents;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -20,6 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::given_up::GivenUp;
 use crate::reports::encode;
+pub use contents::{TierContents, TierInventory, count_unreferenced, visit_archived};
 
 const PREFIX: &str = "tiers/";
 const REPORT_RECORD: &str = "tiers/report";
@@ -179,12 +182,13 @@ impl TierState {
         self.report.as_ref().map_or(&[], |report| &report.tiers)
     }
 
-    /// Returns the totals of the tiers that hold archived versions, or that a class is mapped to.
+    /// Returns the totals of the tiers that hold copies, or that a class is mapped to.
     pub fn counts_in_use(&self, layout: &Layout) -> Vec<TierCounts> {
         let mut mapped = mapped_tiers(layout);
         let compared = self.tiers().iter().map(|tier| &tier.counts);
-        let in_use =
-            compared.filter(|counts| mapped.remove(counts.tier.as_str()) || counts.versions > 0);
+        let in_use = compared.filter(|counts| {
+            mapped.remove(counts.tier.as_str()) || counts.versions + counts.unreferenced_copies > 0
+        });
         let mut all: Vec<_> = in_use.cloned().collect();
         all.extend(mapped.into_iter().map(|name| TierCounts {
             tier: name.to_owned(),

@@ -104,6 +104,14 @@ impl<'a> ObjectSeries<'a> {
         Ok(true)
     }
 
+    /// Returns whether the stream's first object exists. Costs one HEAD request.
+    ///
+    /// # Errors
+    /// When the server does not reply, or rejects the request.
+    pub async fn exists(&self) -> io::Result<bool> {
+        Ok(self.bucket.len_of(&self.name).await?.is_some())
+    }
+
     /// Deletes whatever exists of the stream, including unfinished uploads.
     ///
     /// # Errors

@@ -10,11 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::RangeInclusive;
 
-use bytes::Bytes;
 use cairn_census::GivenUp;
 use cairn_census::history::History;
 use cairn_census::tiers::{
-    ComparedTier, LostVersion, TierCounts, TierReport, TierState, mapped_tiers,
+    ComparedTier, LostVersion, TierCounts, TierReport, TierState, count_unreferenced, mapped_tiers,
+    visit_archived,
 };
 use cairn_cluster_client::{
     MetaClient, MutateError, QueryError, Schedule, TopologyCache, WorkRecords,
@@ -133,10 +133,19 @@ pub fn compare_tiers<'a>(
 
 impl Comparison<'_> {
     async fn run(&mut self) -> Result<(), QueryError> {
+        // A tier without versions may still have copies that are kept for the backup.
+        let unreferenced = count_unreferenced(&self.schedule, self.groups).await?;
+        let mapped = self.tiers.iter().filter(|(_, tier)| tier.is_mapped);
+        let mut listed: BTreeSet<String> = mapped.map(|(name, _)| name.clone()).collect();
+        listed.extend(unreferenced.into_keys());
+        listed.retain(|name| self.buckets.contains_key(name));
         let mut start = Some(0);
         while let Some(first) = start {
             let mut window = Window::new(first, process::scaled(WINDOW_LEN));
-            scan(&self.schedule, self.groups, |_, version| {
+            for name in &listed {
+                window.copies.entry(name.clone()).or_default();
+            }
+            visit_archived(&self.schedule, self.groups, |_, version| {
                 window.add(version.copy, version.stored_len);
             })
             .await?;
@@ -168,12 +177,6 @@ impl Comparison<'_> {
     async fn find_lost(&mut self, mut window: Window) -> BTreeSet<u128> {
         let buckets = self.buckets;
         let found_lost = &self.state.found_lost;
-        // A tier without versions may still have copies that are kept for the backup.
-        for (name, tier) in &self.tiers {
-            if tier.is_mapped && buckets.contains_key(name) {
-                window.copies.entry(name.clone()).or_default();
-            }
-        }
         let mut lost = BTreeSet::new();
         for (name, copies) in &mut window.copies {
             for text in found_lost {
@@ -201,7 +204,7 @@ impl Comparison<'_> {
         let tiers = &mut self.tiers;
         let given_up = &self.given_up;
         let not_lost = &mut self.not_lost;
-        scan(&self.schedule, self.groups, |group, version| {
+        visit_archived(&self.schedule, self.groups, |group, version| {
             if lost.contains(&version.copy.id)
                 && let Some(tier) = tiers.get_mut(&version.copy.tier)
             {
@@ -281,25 +284,6 @@ async fn forget_given_up(
         record.blobs.retain(|id| !not_lost.contains(id));
     })
     .await
-}
-
-/// Visits all archived versions.
-async fn scan(
-    schedule: &Schedule,
-    groups: &[GroupId],
-    mut visit: impl FnMut(GroupId, ArchivedVersion) + Send,
-) -> Result<(), QueryError> {
-    for &group in groups {
-        let mut position = Some(Bytes::new());
-        while let Some(from) = position {
-            let (versions, next) = schedule.archived_versions(group, from).await?;
-            for version in versions {
-                visit(group, version);
-            }
-            position = next;
-        }
-    }
-    Ok(())
 }
 
 /// Compares the copies of one window with the tier of `counts`. Returns the ids of those that are lost.
