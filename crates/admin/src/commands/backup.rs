@@ -9,6 +9,8 @@ use cairn_admin_api::backup::{
     PruneRequest, PruneReview,
 };
 use cairn_admin_api::status::{BackupGapKind, FindingKind, FullBackup};
+use cairn_census::tiers::TierState;
+use cairn_cluster_client::WorkRecords;
 use cairn_status::inspect::backup::history::{NO_BACKUP_WHILE_QUIET, follows_from_quiet};
 use cairn_status::inspect::backup::metadata::{Backup, NO_BACKUP, writer};
 use cairn_status::inspect::backup::{everything, gaps, views};
@@ -25,6 +27,9 @@ pub const STATUS_PATH: &str = "/admin/v1/backup";
 
 /// Path of the endpoint that takes a [`BackupRequest`] and returns a [`Backup`] at once.
 pub const REQUEST_PATH: &str = "/admin/v1/request-backup";
+
+/// Timeout for the records of the cold tiers, which need a leader.
+const TIERS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Time for which a request is repeated. After a start or an election, no node writes the backup for a moment.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -55,7 +60,7 @@ pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
         look(manager, &BackupCall::Look).await;
         metadata = query(manager).await;
     }
-    let mut backup = describe(manager, &metadata);
+    let mut backup = describe(manager, &metadata).await;
     if manager.topology.current().controls().is_quiet
         && backup.location.is_some()
         && !backup.is_on_disks
@@ -103,9 +108,16 @@ pub(crate) async fn is_held_back(manager: &ClusterManager) -> bool {
 }
 
 /// Describes the backup of everything if there is one, and else that of the metadata.
-fn describe(manager: &ClusterManager, metadata: &MetadataReport) -> Backup {
+async fn describe(manager: &ClusterManager, metadata: &MetadataReport) -> Backup {
     let full = views::combine(metadata);
-    let not_covered = gaps::find(&manager.topology.current(), metadata, full.as_ref());
+    let layout = manager.topology.current();
+    let mut not_covered = gaps::find(&layout, metadata, full.as_ref());
+    let records = WorkRecords::new(manager.meta.clone());
+    if full.is_some()
+        && let Ok(Ok(tiers)) = tokio::time::timeout(TIERS_TIMEOUT, TierState::load(&records)).await
+    {
+        gaps::add_compared_tiers(&mut not_covered, &layout, &tiers);
+    }
     let backup = match full {
         Some(full) => {
             let mut kinds = not_covered.iter().map(|gap| gap.kind.known());
@@ -242,7 +254,7 @@ async fn try_request(manager: &ClusterManager, body: BackupRequest) -> Result<Ba
         request_error: None,
         // The request causes a new attempt.
         log_error: None,
-        ..describe(manager, &metadata)
+        ..describe(manager, &metadata).await
     })
 }
 

@@ -1,16 +1,15 @@
 //! Parts of a store that its backups do not cover. They are facts, and neither problems nor warnings. Does no I/O.
 
-use std::collections::BTreeSet;
-
 use cairn_admin_api::status::{BackupGap, BackupGapKind, FullBackup};
-use cairn_admin_api::units::listed;
+use cairn_admin_api::units::{counted, listed};
+use cairn_census::tiers::{TierCounts, TierState};
 use cairn_cluster_client::topology::Layout;
-use cairn_types::storage_class::StorageClass;
 
 use super::metadata::check_small_objects;
 use crate::inspect::metadata::report::MetadataReport;
 
-/// Returns the gaps, the largest first; none if no metadata node responds.
+/// Returns the gaps, the largest first; none if no metadata node responds. Of the cold tiers, it has only those that
+/// classes are mapped to, until [`add_compared_tiers`] is called.
 pub fn find(
     layout: &Layout,
     metadata: &MetadataReport,
@@ -27,6 +26,33 @@ pub fn find(
         "the master key, the root keys and the configuration files: keep a copy of them elsewhere";
     gaps.push(gap(BackupGapKind::KeysAndSettings, Vec::new(), message));
     gaps
+}
+
+/// Enters all tiers that hold data into the gaps of a backup of everything, with their contents.
+pub fn add_compared_tiers(gaps: &mut Vec<BackupGap>, layout: &Layout, state: &TierState) {
+    if !gaps.is_empty() {
+        gaps.retain(|gap| gap.kind.known() != Some(BackupGapKind::ColdTiers));
+        gaps.splice(..0, of_tiers(layout, state));
+    }
+}
+
+fn of_tiers(layout: &Layout, state: &TierState) -> Option<BackupGap> {
+    let in_use = state.counts_in_use(layout);
+    let describe = |counts: &TierCounts| match counts.versions + counts.unreferenced_copies {
+        0 => counts.tier.clone(),
+        copies => format!(
+            "{} ({} at the last count)",
+            counts.tier,
+            counted(copies, "version")
+        ),
+    };
+    let tiers: Vec<String> = in_use.iter().map(describe).collect();
+    let message = format!(
+        "the bytes of objects in the cold tier {}: protect them at the tier's server",
+        tiers.join(", ")
+    );
+    let names = in_use.into_iter().map(|counts| counts.tier).collect();
+    (!tiers.is_empty()).then(|| gap(BackupGapKind::ColdTiers, names, message))
 }
 
 fn without_destination(metadata: &MetadataReport) -> BackupGap {
@@ -56,17 +82,7 @@ fn without_destination(metadata: &MetadataReport) -> BackupGap {
 }
 
 fn of_everything(layout: &Layout, full: &FullBackup) -> Vec<BackupGap> {
-    let mut gaps = Vec::new();
-    let classes = StorageClass::ALL.into_iter();
-    let tiers: BTreeSet<&str> = classes.filter_map(|class| layout.tier_of(class)).collect();
-    let tiers: Vec<String> = tiers.into_iter().map(str::to_owned).collect();
-    if !tiers.is_empty() {
-        let message = format!(
-            "the bytes of objects in the cold tier {}: protect them at the tier's server",
-            listed(&tiers)
-        );
-        gaps.push(gap(BackupGapKind::ColdTiers, tiers, message));
-    }
+    let mut gaps = Vec::from_iter(of_tiers(layout, &TierState::default()));
     let imports = [full.open_imports.as_slice(), &full.unsaved_imports].concat();
     if !imports.is_empty() {
         let message = format!(

@@ -18,6 +18,7 @@ use cairn_types::cluster::DiskHealth;
 use cairn_types::id::DiskId;
 use cairn_types::time::Timestamp;
 
+use crate::inspect::backup::gaps;
 use crate::inspect::tiers;
 
 /// Time after the start of a process in which it does not report that there is no census yet.
@@ -115,6 +116,9 @@ pub(crate) fn add(status: &mut ClusterStatus, layout: &Layout, records: Records,
     status.census = census;
     status.repair = Some(repair);
     tiers::add(status, &records.tiers);
+    if status.full_backup.is_some() {
+        gaps::add_compared_tiers(&mut status.not_covered, layout, &records.tiers);
+    }
 }
 
 /// Warns if the disks hold data that no recent census has counted. `uptime` is that of this process.
