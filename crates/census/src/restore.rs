@@ -53,8 +53,11 @@ pub struct RestorePlan {
     pub began_ms: u64,
     /// Bytes of the point's volumes that may have blobs.
     pub total_bytes: u64,
-    /// Retention of the original's backup; `None` if the point does not name it.
+    /// Retention of the original's backup: that of the point or of the store's newest point, whichever is longer. `None`
+    /// if neither names it.
     pub retention_ms: Option<u64>,
+    /// Numbers of days, weeks and months of `backup.keep`, each chosen in the same way.
+    pub kept_periods: [u16; 3],
     /// First and last ids of ranges that include all placement groups of the original.
     pub former_groups: Vec<(u32, u32)>,
     /// Storage classes that the original had mapped to pools.

@@ -26,7 +26,8 @@ impl Keep {
         self.daily < other.daily || self.weekly < other.weekly || self.monthly < other.monthly
     }
 
-    fn parse(typed: &str) -> Option<Self> {
+    /// Parses rules such as `daily:14,monthly:12`; `None` if they are invalid.
+    pub fn parse(typed: &str) -> Option<Self> {
         let mut keep = Self::default();
         let rules = typed.split(',').map(str::trim);
         for rule in rules.filter(|rule| !rule.is_empty()) {

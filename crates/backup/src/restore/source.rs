@@ -58,9 +58,16 @@ impl RestoreSource {
                 objects_or_parts(point.unreadable_blobs)
             ));
         }
+        let newest = self.newest_after(archive, point).await?;
+        let (retention_ms, kept_periods) = longer_retention(point, newest.as_ref());
+        if (retention_ms, kept_periods) != longer_retention(point, None) {
+            (self.show)(
+                "The store's newest backup was made with a longer retention, which the restored store takes over.",
+            );
+        }
         if let Some(warning) = self
             .pinned_retention
-            .and_then(|pinned| shorter_retention(point, pinned))
+            .and_then(|pinned| shorter_retention(retention_ms?, pinned))
         {
             (self.show)(&warning);
         }
@@ -72,7 +79,8 @@ impl RestoreSource {
             point: point.number,
             time_ms: point.time_ms,
             began_ms: target.now.as_millis(),
-            retention_ms: point.retention_ms,
+            retention_ms,
+            kept_periods,
             total_bytes: blob_volumes(point).iter().map(|(_, len)| len).sum(),
             ..RestorePlan::leaving(&draft.report().topology)
         };
@@ -84,11 +92,42 @@ impl RestoreSource {
         }
         Ok(())
     }
+
+    /// Returns the newest readable point of the same store, in any history, if that is later than `point`.
+    async fn newest_after(&self, archive: &Archive, point: &Point) -> Result<Option<Point>> {
+        let mut histories = Archive::find(&self.store, &self.keys).await?;
+        histories.retain(|history| history.cluster == archive.cluster);
+        let mut later = Vec::new();
+        for history in &histories {
+            let numbers = history.numbers().await?.into_iter();
+            let numbers = numbers.filter(|number| *number > point.number);
+            later.extend(numbers.map(|number| (number, history)));
+        }
+        later.sort_by_key(|(number, _)| *number);
+        while let Some((number, history)) = later.pop() {
+            if let Ok(newest) = history.point(number).await {
+                return Ok(Some(newest));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Returns the longer `backup.retention` of two points, and the higher of each number of their `backup.keep`.
+pub(super) fn longer_retention(point: &Point, other: Option<&Point>) -> (Option<u64>, [u16; 3]) {
+    let other = other.unwrap_or(point);
+    let [first, second] = [point.kept_periods, other.kept_periods];
+    let periods = [
+        first.daily.max(second.daily),
+        first.weekly.max(second.weekly),
+        first.monthly.max(second.monthly),
+    ];
+    (point.retention_ms.max(other.retention_ms), periods)
 }
 
 /// Returns a warning if the restored store would keep its backups for less time than the original did.
-pub(super) fn shorter_retention(point: &Point, retention: Duration) -> Option<String> {
-    let former = Duration::from_millis(point.retention_ms?);
+pub(super) fn shorter_retention(former_ms: u64, retention: Duration) -> Option<String> {
+    let former = Duration::from_millis(former_ms);
     (retention.as_secs() < former.as_secs()).then(|| {
         format!(
             "Warning: backup.retention is {} here, but was {} in the original. Correct it before you promote the \

@@ -8,7 +8,7 @@ use cairn_cluster_client::WorkRecords;
 use cairn_crypto::{KeyRing, MasterKey};
 
 use super::marker::Marker;
-use super::source::shorter_retention;
+use super::source::{longer_retention, shorter_retention};
 use super::{NewDirectories, RestoreJob, RestoreSource, ServerRestore, check_complete};
 use crate::archive::point::Point;
 use crate::places::Location;
@@ -87,15 +87,26 @@ async fn point_comes_back_on_new_disks_as_a_quiet_store() {
 
 #[test]
 fn retention_below_that_of_the_point_gets_a_warning() {
-    let point = Point {
-        retention_ms: Some(30 * 86_400_000),
-        ..Point::default()
-    };
-    let warning = shorter_retention(&point, Duration::from_hours(72)).unwrap();
+    let former_ms = 30 * 86_400_000;
+    let warning = shorter_retention(former_ms, Duration::from_hours(72)).unwrap();
     let expected = "is 3 days here, but was 30 days";
     assert!(warning.contains(expected), "{warning}");
-    assert_eq!(shorter_retention(&point, Duration::from_hours(720)), None);
-    assert_eq!(shorter_retention(&Point::default(), Duration::ZERO), None);
+    assert_eq!(
+        shorter_retention(former_ms, Duration::from_hours(720)),
+        None
+    );
+}
+
+#[test]
+fn restore_takes_the_longer_of_two_retentions_rule_by_rule() {
+    let [mut older, mut newest] = [Point::default(), Point::default()];
+    older.kept_periods.daily = 7;
+    newest.kept_periods.monthly = 12;
+    newest.retention_ms = Some(90);
+    assert_eq!(longer_retention(&older, None), (None, [7, 0, 0]));
+    for (point, other) in [(&older, &newest), (&newest, &older)] {
+        assert_eq!(longer_retention(point, Some(other)), (Some(90), [7, 0, 12]));
+    }
 }
 
 #[test]
