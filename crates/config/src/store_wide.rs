@@ -45,13 +45,20 @@ const START_SETTINGS: [&str; 6] = [
     "backup.max_held_bytes",
 ];
 
-/// Keys of the files whose secret travels as it is, each with a key of the same section that names its receiver.
-const SENT_FILES: [(&str, &str); 5] = [
-    ("smtp_password_file", "smtp_url"),
-    ("token_file", "url"),
-    ("proxy_login_file", "proxy"),
-    ("web_identity_token_file", "sts_address"),
-    ("web_identity_token_file", "endpoint"),
+/// Keys with a secret or its file, each with the keys of the same section that name its receiver. The URLs of webhooks
+/// and of the heartbeat are missing, because they name their own receivers.
+const RECEIVERS: [(&str, &[&str]); 11] = [
+    ("smtp_password", &["smtp_url"]),
+    ("smtp_password_file", &["smtp_url"]),
+    ("token", &["url", "url_file"]),
+    ("token_file", &["url", "url_file"]),
+    (events::SECRET, &["url"]),
+    ("password_file", &["url"]),
+    (SECRET_KEY, &["endpoint"]),
+    ("secret_key_file", &["endpoint"]),
+    ("credentials_file", &["endpoint"]),
+    ("web_identity_token_file", &["sts_address", "endpoint"]),
+    ("proxy_login_file", &["proxy"]),
 ];
 
 /// Values by the full names of their settings. They include secrets, so never log them.
@@ -142,11 +149,28 @@ pub fn is_secret(name: &str) -> bool {
     }
 }
 
-/// Returns the settings that name a file whose content is sent to the server in the setting `address`.
-pub fn files_sent_to(address: &str) -> impl Iterator<Item = String> {
-    let (section, key) = address.rsplit_once('.').unwrap_or_default();
-    let sent = SENT_FILES.iter().filter(move |(_, to)| *to == key);
-    sent.map(move |(file, _)| format!("{section}.{file}"))
+/// Returns the settings that name the receiver of the secret in the setting `name`, or in the file that it names.
+pub fn receivers_of(name: &str) -> impl Iterator<Item = String> {
+    let (section, key) = name.rsplit_once('.').unwrap_or_default();
+    let row = RECEIVERS.iter().find(|(secret, _)| *secret == key);
+    let keys: &[&str] = match row {
+        // A target has no endpoint.
+        Some(_) if Area::Targets.has(name) => &["url"],
+        Some((_, keys)) => keys,
+        None => &[],
+    };
+    keys.iter().map(move |key| format!("{section}.{key}"))
+}
+
+/// Returns the setting with the user name or access key that is invalid without the secret in the setting `name`.
+pub fn login_name_of(name: &str) -> Option<String> {
+    let (section, key) = name.rsplit_once('.')?;
+    let key = match key.trim_end_matches("_file") {
+        "smtp_password" => "smtp_user",
+        SECRET_KEY => "access_key",
+        _ => return None,
+    };
+    Some(format!("{section}.{key}"))
 }
 
 /// Returns the text that may be shown for the value of a setting.
@@ -534,6 +558,24 @@ mod tests {
                 error.contains(expected) && !error.contains("hush"),
                 "{error}"
             );
+        }
+    }
+
+    #[test]
+    fn every_secret_has_a_receiver_or_is_an_address() {
+        let mut names: Vec<String> = defaults().into_keys().collect();
+        for family in [&WEBHOOKS, &TIERS, &REMOTES, &TARGETS] {
+            let keys = family.keys.iter().chain(&[SECRET_KEY, events::SECRET]);
+            names.extend(keys.map(|key| format!("{}.a.{key}", family.section)));
+        }
+        names.retain(|name| is_secret(name) || name.ends_with("_file"));
+        // TLS never sends a private key.
+        let unsent = ["url", "url_file", ".ca_file", ".cert_file", ".key_file"];
+        names.retain(|name| !unsent.iter().any(|end| name.ends_with(end)));
+        for name in names.iter().filter(|name| check_name(name).is_ok()) {
+            let mut receivers = receivers_of(name).peekable();
+            assert!(receivers.peek().is_some(), "{name}");
+            assert!(receivers.all(|name| check_name(&name).is_ok()), "{name}");
         }
     }
 

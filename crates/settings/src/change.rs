@@ -4,12 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
-use cairn_admin_api::units::Seconds;
 use cairn_admin_api::upgrade::require_format;
-use cairn_config::store_wide::{self, Area, RETENTION, Values, is_within, section_of};
+use cairn_config::store_wide::{self, Area, Values, is_within, section_of};
 use cairn_config::{Config, ConfigError};
 use cairn_types::namespace::SETTINGS_VERSION;
-use cairn_types::storage_class::StorageClass;
 use futures::future::{BoxFuture, try_join_all};
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +27,7 @@ pub struct Change {
     pub set: Values,
     /// Settings or whole sections to remove, before `set` applies.
     pub unset: Vec<String>,
-    /// Whether places and channels are not tried, and a tier in use may be moved or removed.
+    /// Whether places and channels are not tried.
     pub force: bool,
     /// Whether the operator has agreed to the consequences that [`ChangeError::Unconfirmed`] lists.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -127,14 +125,9 @@ impl Change {
         let names = record.entries.keys().chain(next.entries.keys());
         let changed = names.filter(|name| record.entries.get(*name) != next.entries.get(*name));
         let changed: BTreeSet<String> = changed.cloned().collect();
-        for name in &changed {
-            let mut files = store_wide::files_sent_to(name);
-            if let Some(file) = files.find(|file| next.entries.contains_key(file)) {
-                return Err(format!(
-                    "{name} receives the content of {file}, so no command can change it while that is set: change \
-                     it in the configuration file, or remove {file}"
-                ));
-            }
+        let mut stray = next.stray_secrets(record).into_iter();
+        if let Some(stray) = stray.find(|stray| !self.set.contains_key(&stray.secret)) {
+            return Err(stray.refusal(record));
         }
         Ok((next, changed))
     }
@@ -162,20 +155,25 @@ impl Keeper {
             let (next, changed) = change
                 .edit(&progress.record)
                 .map_err(ChangeError::Refused)?;
-            self.check_places(change, &progress.record, &next, &changed)?;
-            if change.test.is_none() && !change.yes {
-                self.require_no_consequences(&progress.record, &next)
-                    .await?;
+            self.check_backup_place(change)?;
+            if change.test.is_none() {
+                let of_tiers = Box::pin(self.check_tiers(&progress.record, &next)).await?;
+                if !change.yes {
+                    self.require_no_consequences(&progress.record, &next, of_tiers)
+                        .await?;
+                }
             }
             let mut outcome = ChangeOutcome {
                 tried: self.try_record(change, &next, &changed).await?,
-                warnings: Vec::from_iter(self.shortened_retention(&progress.record, &next)),
+                warnings: Vec::from_iter(self.unshortened_backups(&progress.record, &next)),
                 changed: Vec::from_iter(changed),
                 revision: progress.record.revision,
             };
             if change.test.is_none() && !outcome.changed.is_empty() {
+                let former = progress.record.clone();
                 self.store(progress, next).await?;
                 self.apply(progress).await;
+                self.compare_moved_tiers(&former, &progress.record).await;
                 outcome.revision = progress.record.revision;
                 tracing::info!(settings = ?outcome.changed, "changed the store's settings");
             }
@@ -255,14 +253,13 @@ impl Keeper {
             })
     }
 
-    /// Refuses a place for the backup that would have no effect, and a change that would cut off archived objects.
-    fn check_places(
-        &self,
-        change: &Change,
-        record: &Record,
-        next: &Record,
-        changed: &BTreeSet<String>,
-    ) -> Result<(), ChangeError> {
+    /// Returns the settings of this process with one area of `record`.
+    pub(crate) fn config_of(&self, record: &Record, area: Area) -> Result<Config, ChangeError> {
+        self.checked(area, &self.as_seen_here(record, area).readable_values(area))
+    }
+
+    /// Refuses a place for the backup that would have no effect.
+    fn check_backup_place(&self, change: &Change) -> Result<(), ChangeError> {
         let mut names = change.set.keys();
         if !self.config.backup.url.is_empty()
             && names.any(|name| store_wide::is_of_backup_place(name))
@@ -271,61 +268,14 @@ impl Keeper {
                 "the place of the backup is pinned by backup.url: rename that to backup.destination, or remove it and restart",
             ));
         }
-        let layout = self.topology.current();
-        for class in StorageClass::ALL {
-            let Some(tier) = layout.tier_of(class).filter(|_| !change.force) else {
-                continue;
-            };
-            let place = ["url", "endpoint"].map(|key| format!("tiers.{tier}.{key}"));
-            let mut moved = place.iter().filter(|name| changed.contains(*name));
-            if let Some(name) = moved.find(|name| record.entries.contains_key(*name)) {
-                let verb = if next.entries.contains_key(name) {
-                    "changed"
-                } else {
-                    "removed"
-                };
-                return Err(ChangeError::Refused(format!(
-                    "the objects of {} are in tier {tier}, and may become unreadable if {name} is {verb}: add --force \
-                     if you are sure",
-                    class.name()
-                )));
-            }
-        }
         Ok(())
-    }
-
-    /// Returns a warning if `next` keeps backups for less time than `record`.
-    fn shortened_retention(&self, record: &Record, next: &Record) -> Option<String> {
-        let backup_of = |record: &Record| {
-            let values = self
-                .as_seen_here(record, Area::Backup)
-                .readable_values(Area::Backup);
-            Some(self.config.with_area(Area::Backup, &values).ok()?.backup)
-        };
-        let old = backup_of(record)?;
-        let new = backup_of(next)?;
-        let is_shorter = new.retention < old.retention;
-        if !old.url.is_empty() && !self.is_alone() {
-            return is_shorter.then(|| {
-                format!(
-                    "{RETENTION} falls from {} to {}: the next backup deletes older snapshots",
-                    Seconds(old.retention.get().as_secs()),
-                    Seconds(new.retention.get().as_secs())
-                )
-            });
-        }
-        let is_lower = is_shorter || new.keep.is_lower_than(old.keep);
-        (is_lower && !old.place().is_empty()).then(|| {
-            "existing backups keep their longer retention: `cairn admin backup prune --shorten` shows what the new one \
-             would delete"
-                .to_owned()
-        })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use cairn_config::Environment;
+    use cairn_config::store_wide::RETENTION;
 
     use super::*;
     use crate::view::SettingsView;
@@ -364,22 +314,38 @@ mod tests {
     }
 
     #[test]
-    fn secret_file_is_not_sent_to_another_address() {
-        for (file, address) in [
+    fn secret_is_not_sent_to_another_address_unless_it_is_given_again() {
+        for (secret, address) in [
+            ("alerts.smtp_password", "alerts.smtp_url"),
+            ("alerts.webhooks.a.token", "alerts.webhooks.a.url"),
+            ("events.targets.a.secret", "events.targets.a.url"),
+            ("backup.secret_key", "backup.endpoint"),
+            ("tiers.a.secret_key", "tiers.a.endpoint"),
+            (
+                "replication.remotes.a.secret_key",
+                "replication.remotes.a.endpoint",
+            ),
             ("backup.web_identity_token_file", "backup.sts_address"),
-            ("tiers.a.web_identity_token_file", "tiers.a.endpoint"),
+            ("tiers.a.credentials_file", "tiers.a.endpoint"),
+            ("events.targets.a.secret_key_file", "events.targets.a.url"),
             ("alerts.smtp_password_file", "alerts.smtp_url"),
             ("alerts.proxy_login_file", "alerts.proxy"),
-            ("alerts.webhooks.a.token_file", "alerts.webhooks.a.url"),
         ] {
-            // A restore leaves such an entry without its pin.
+            // A restore leaves the entry of a file without its pin.
             let mut record = Record::default();
-            let entry = Entry::new("/secret".to_owned(), false);
-            record.entries.insert(file.to_owned(), entry);
-            let set = [(address, "https://other.invalid")];
-            let error = changed(&change(&set, &[]), &record).unwrap_err();
-            assert!(error.contains("receives the content of"), "{error}");
-            assert_eq!(changed(&change(&set, &[file]), &record).unwrap().len(), 2);
+            for (name, text) in [(secret, "/hush"), (address, "https://old.invalid")] {
+                let entry = Entry::new(text.to_owned(), false);
+                record.entries.insert(name.to_owned(), entry);
+            }
+            let moved = (address, "https://new.invalid");
+            for refused in [change(&[moved], &[]), change(&[], &[address])] {
+                let error = changed(&refused, &record).unwrap_err();
+                assert!(error.contains("goes to no other"), "{error}");
+            }
+            assert!(changed(&change(&[moved], &[secret]), &record).is_ok());
+            assert!(changed(&change(&[(address, "https://old.invalid/")], &[]), &record).is_ok());
+            let again = changed(&change(&[moved, (secret, "/hush")], &[]), &record);
+            assert_eq!(again.is_ok(), !secret.ends_with("_file"), "{secret}");
         }
     }
 

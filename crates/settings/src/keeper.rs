@@ -10,7 +10,7 @@ use cairn_census::restore::RestoreState;
 use cairn_cluster_client::meta::HostedKind;
 use cairn_cluster_client::{MetaClient, RootGroup, TopologyCache};
 use cairn_config::store_wide::{Area, Values};
-use cairn_config::{Config, Period};
+use cairn_config::{Config, Keep, Period, RemoteBucket};
 use cairn_keys::Keys;
 use cairn_runtime::Mutex;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, WatchedGroups};
@@ -21,6 +21,7 @@ use futures::future::{BoxFuture, join_all};
 use crate::change::{Change, Trial};
 use crate::record::Record;
 use crate::storage::RecordStorage;
+use crate::tiers::Copies;
 use crate::view::{NodeViews, SettingsView};
 
 /// Shortest time between two reads of the record. None happens while the root group is unchanged and all is applied.
@@ -42,6 +43,13 @@ pub trait RunningParts: Send + Sync {
 
     /// Uses the places and channels of a trial once, and returns a line for each. Changes no running part.
     fn try_out(&self, trial: Trial) -> BoxFuture<'_, Result<Vec<String>, String>>;
+
+    /// Returns those of `copies` that the bucket of a tier lacks. Changes nothing there.
+    fn find_missing(
+        &self,
+        tier: RemoteBucket,
+        copies: Copies,
+    ) -> BoxFuture<'_, Result<Copies, String>>;
 }
 
 /// Role of a process, which determines the areas that it uses.
@@ -368,21 +376,42 @@ impl Keeper {
                 next = adopted;
             }
         }
+        self.drop_unpinned_tiers(&progress.record, &mut next).await;
+        let names = progress.record.entries.keys();
+        let dropped: Vec<_> = names
+            .filter(|name| !progress.record.pins(name) && !next.entries.contains_key(*name))
+            .cloned()
+            .collect();
         self.store(progress, next).await?;
+        if !dropped.is_empty() {
+            tracing::info!(settings = ?dropped, "removed stored settings that do not fit the pinned ones");
+        }
         progress.has_checked_restore = true;
         Ok(())
     }
 
-    /// Releases the pins in `record` if the store was restored since they were adopted.
+    /// Releases the pins in `record` if the store was restored since they were adopted, and takes the retention that
+    /// the restore has found.
     async fn notice_restore(&self, record: &mut Record) -> Result<(), ChangeError> {
         let records = self.storage.records();
         let history = History::load(&records).await?;
         let is_restored = history.cause == Some(Cause::Restored);
         if is_restored && history.began_ms != record.restored_ms {
-            let restore = RestoreState::load(&records).await?;
-            let retention_ms = restore.and_then(|restore| restore.plan.retention_ms);
-            let retention = retention_ms.map(|millis| Period::from_secs(millis / 1000));
-            record.release_pins(history.began_ms, retention);
+            let plan = RestoreState::load(&records)
+                .await?
+                .map(|restore| restore.plan);
+            record.release_pins(history.began_ms);
+            if let Some(plan) = plan
+                && let Some(retention_ms) = plan.retention_ms
+            {
+                let [daily, weekly, monthly] = plan.kept_periods;
+                let keep = Keep {
+                    daily,
+                    weekly,
+                    monthly,
+                };
+                record.raise_retention(Period::from_secs(retention_ms / 1000), keep);
+            }
         }
         Ok(())
     }

@@ -18,16 +18,20 @@
 //! - `keeper` follows the record in one process, and adopts agreed pins on the leader.
 //! - `change` checks, tries and stores an operator's change.
 //! - `consequences` lists the effects of a change that need the operator's consent.
+//! - `receivers` keeps a secret from following a changed address.
+//! - `tiers` keeps the cold tiers that stored data needs.
 //! - `report` lists the settings for an operator.
 //! - `restored` reads the settings of a store that is being restored.
 
 mod change;
 mod consequences;
 mod keeper;
+mod receivers;
 mod record;
 mod report;
 mod restored;
 mod storage;
+mod tiers;
 mod view;
 
 pub use change::{Change, ChangeOutcome, Trial};
@@ -35,4 +39,5 @@ pub use keeper::{Keeper, KeeperParts, ProcessKind, RunningParts};
 pub use report::{PinLocation, SettingRow, SettingsReport, Source};
 pub use restored::restored_config;
 pub use storage::{RECORD, stored_text};
+pub use tiers::{Copies, describe_contents};
 pub use view::{NodeViews, PinView, SettingsView};

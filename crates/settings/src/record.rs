@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_config::store_wide::{Area, KEEP, RETENTION, Values, section_of};
-use cairn_config::{Config, Period};
+use cairn_config::store_wide::{Area, KEEP, RETENTION, Values, is_within, section_of};
+use cairn_config::{Config, Keep, Period};
 use serde::{Deserialize, Serialize};
 
 /// Content of the record, in JSON. A new field needs a default. Has no `Debug`, because it holds opened secrets.
@@ -46,6 +46,25 @@ impl Record {
         self.agreed.contains(area.section())
     }
 
+    /// Returns the value of a setting; `None` also for a secret that is not available.
+    pub(crate) fn text(&self, name: &str) -> Option<&str> {
+        self.entries.get(name)?.text.as_deref()
+    }
+
+    /// Whether a setting, or any setting of a section, is pinned.
+    pub(crate) fn pins(&self, scope: &str) -> bool {
+        let mut entries = self.entries.iter();
+        entries.any(|(name, entry)| entry.is_pinned && is_within(name, scope))
+    }
+
+    /// Returns the names of the tiers, remotes or targets.
+    pub(crate) fn named_sections(&self, area: Area) -> BTreeSet<&str> {
+        let names = self.entries.keys().filter(|name| area.has(name));
+        names
+            .filter_map(|name| Some(section_of(name).rsplit_once('.')?.1))
+            .collect()
+    }
+
     pub(crate) fn set_agreed(&mut self, area: Area) {
         self.agreed.insert(area.section().to_owned());
     }
@@ -69,14 +88,20 @@ impl Record {
     }
 
     /// Makes `pins` the pinned settings of an area. A setting that is no longer pinned returns to its default, except
-    /// for a retention, which must not become shorter because a line is missing.
+    /// for a retention, which must not become shorter because a line is missing, and for a whole tier, which may hold
+    /// data. A stored secret does not follow an address that the pins change.
     pub(crate) fn adopt(&mut self, area: Area, pins: &Values) {
+        let before = self.clone();
         self.entries.retain(|name, entry| {
             if !area.has(name) || !entry.is_pinned || pins.contains_key(name) {
                 return true;
             }
             entry.is_pinned = false;
-            name == RETENTION && entry.text.as_deref().is_some_and(is_long_retention)
+            if area == Area::Tiers {
+                return !pins.keys().any(|pin| section_of(pin) == section_of(name));
+            }
+            name == KEEP
+                || (name == RETENTION && entry.text.as_deref().is_some_and(is_long_retention))
         });
         for (name, pin) in pins.iter().filter(|(name, _)| area.has(name)) {
             let entry = self.entries.entry(name.clone()).or_default();
@@ -85,6 +110,7 @@ impl Record {
             }
             entry.is_pinned = true;
         }
+        self.drop_stray_secrets(&before);
     }
 
     /// Removes the stored values of each section that is invalid with them, as with two kinds of keys. Its pins are valid
@@ -111,19 +137,32 @@ impl Record {
         }
     }
 
-    /// Turns the pins of a restored store's original into stored values, because its files are gone. `retention` is
-    /// that of the restored point, which may be from a release without the record.
-    pub(crate) fn release_pins(&mut self, restored_ms: u64, retention: Option<Period>) {
+    /// Turns the pins of a restored store's original into stored values, because its files are gone.
+    pub(crate) fn release_pins(&mut self, restored_ms: u64) {
         self.restored_ms = restored_ms;
         self.entries
             .retain(|_, entry| entry.text.is_some() || entry.sealed.is_some());
         for entry in self.entries.values_mut() {
             entry.is_pinned = false;
         }
-        let retention = retention.map(|period| period.to_string());
-        if let Some(text) = retention.filter(|text| is_long_retention(text)) {
-            let entry = self.entries.entry(RETENTION.to_owned());
-            entry.or_insert_with(|| Entry::new(text, false));
+    }
+
+    /// Raises the retention of backups to these values, each as far as it is lower.
+    pub(crate) fn raise_retention(&mut self, retention: Period, keep: Keep) {
+        let stored = self.text(RETENTION).and_then(|text| text.parse().ok());
+        if retention > stored.unwrap_or_else(|| Config::default().backup.retention) {
+            let entry = Entry::new(retention.to_string(), false);
+            self.entries.insert(RETENTION.to_owned(), entry);
+        }
+        let stored = self.text(KEEP).and_then(Keep::parse).unwrap_or_default();
+        if stored.is_lower_than(keep) {
+            let raised = Keep {
+                daily: stored.daily.max(keep.daily),
+                weekly: stored.weekly.max(keep.weekly),
+                monthly: stored.monthly.max(keep.monthly),
+            };
+            let entry = Entry::new(raised.to_string(), false);
+            self.entries.insert(KEEP.to_owned(), entry);
         }
     }
 
@@ -253,7 +292,8 @@ mod tests {
         ];
         let original = [place[0], place[1], ("backup.credentials_file", "/keys")];
         let mut record = agreed(&original);
-        record.release_pins(7, Some(Period::from_secs(30 * 86_400)));
+        record.release_pins(7);
+        record.raise_retention(Period::from_secs(30 * 86_400), Keep::default());
         record.adopt(Area::Backup, &Values::new());
         let expected = values(&[&original[..], &[(RETENTION, "30d")]].concat());
         assert_eq!(on_node(&record, Area::Backup, &[]), expected);
@@ -267,6 +307,44 @@ mod tests {
         record.drop_conflicts(Area::Backup, &Config::default());
         let expected = values(&[&own[..], &[(RETENTION, "30d")]].concat());
         assert_eq!(on_node(&record, Area::Backup, &own), expected);
+    }
+
+    #[test]
+    fn restore_raises_each_rule_of_the_retention_and_lowers_none() {
+        let mut record = agreed(&[(RETENTION, "40d"), (KEEP, "daily:7,monthly:1")]);
+        record.release_pins(7);
+        let keep = Keep::parse("daily:2,monthly:12").unwrap();
+        for (days, expected) in [(35, "40d"), (90, "90d")] {
+            record.raise_retention(Period::from_secs(days * 86_400), keep);
+            let expected = values(&[(RETENTION, expected), (KEEP, "daily:7,monthly:12")]);
+            assert_eq!(on_node(&record, Area::Backup, &[]), expected);
+        }
+    }
+
+    #[test]
+    fn tier_outlasts_all_its_pins_but_a_single_line_can_be_removed() {
+        let pins = [("tiers.a.url", "s3://a"), ("tiers.a.region", "eu-1")];
+        for (left, expected) in [(&pins[..0], &pins[..]), (&pins[..1], &pins[..1])] {
+            let mut record = Record::default();
+            record.adopt(Area::Tiers, &values(&pins));
+            record.adopt(Area::Tiers, &values(left));
+            assert_eq!(record.values(Area::Tiers).unwrap(), values(expected));
+        }
+    }
+
+    #[test]
+    fn stored_login_does_not_follow_a_pinned_address() {
+        let login = [("alerts.smtp_user", "me"), ("alerts.smtp_password", "hush")];
+        let old = ("alerts.smtp_url", "smtp://old.invalid");
+        let new = (old.0, "smtp://new.invalid");
+        let mut record = Record::default();
+        record.adopt(Area::Alerts, &values(&[old, login[0], login[1]]));
+        let pinned = [new, login[0], login[1]];
+        assert_eq!(on_node(&record, Area::Alerts, &pinned), values(&pinned));
+
+        record.release_pins(7);
+        assert_eq!(on_node(&record, Area::Alerts, &[old]).len(), 3);
+        assert_eq!(on_node(&record, Area::Alerts, &[new]), values(&[new]));
     }
 
     #[test]

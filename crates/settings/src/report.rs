@@ -71,6 +71,18 @@ impl fmt::Display for PinLocation {
 }
 
 impl Keeper {
+    /// Returns the names of the settings whose secrets the record has.
+    ///
+    /// # Errors
+    /// When the root group does not reply.
+    pub fn secret_names(&self) -> BoxFuture<'_, Result<Vec<String>, ChangeError>> {
+        Box::pin(async move {
+            let mut record = self.storage.read_sealed().await?;
+            record.entries.retain(|_, entry| entry.sealed.is_some());
+            Ok(record.entries.into_keys().collect())
+        })
+    }
+
     /// Lists the settings. `gateways` has the views of a cluster's gateways.
     ///
     /// # Errors

@@ -25,7 +25,7 @@ pub async fn restored_config(
         .await;
     let pins = config.pins().into_iter();
     let pins: Values = pins.map(|(name, pin)| (name, pin.value)).collect();
-    record.release_pins(0, None);
+    record.release_pins(0);
     record.adopt(area, &pins);
     record.drop_conflicts(area, config);
     let restored = config.with_area(area, &record.values(area)?);

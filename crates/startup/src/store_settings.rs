@@ -7,12 +7,13 @@ use std::sync::{Arc, OnceLock, Weak};
 use cairn_admin_api::ChangeError;
 use cairn_cluster_client::TopologyCache;
 use cairn_cluster_client::meta::HostedKind;
-use cairn_config::Config;
 use cairn_config::store_wide::Area;
+use cairn_config::{Config, RemoteBucket};
 use cairn_meta::{HostedService, Meta};
 use cairn_runtime::{SharedClock, Tasks};
 use cairn_settings::{
-    Change, ChangeOutcome, Keeper, KeeperParts, ProcessKind, RunningParts, SettingsView, Trial,
+    Change, ChangeOutcome, Copies, Keeper, KeeperParts, ProcessKind, RunningParts, SettingsView,
+    Trial,
 };
 use cairn_status::inspect::SelfChecks;
 use futures::future::BoxFuture;
@@ -157,6 +158,17 @@ impl RunningParts for ProcessParts {
         Box::pin(async move {
             let tried = Box::pin(self.try_area(trial)).await;
             tried.map_err(|error| cairn_admin_api::printable::line(&format!("{error:#}")))
+        })
+    }
+
+    fn find_missing(
+        &self,
+        tier: RemoteBucket,
+        copies: Copies,
+    ) -> BoxFuture<'_, Result<Copies, String>> {
+        Box::pin(async move {
+            let missing = trial::find_missing(tier, copies).await;
+            missing.map_err(|error| cairn_admin_api::printable::line(&format!("{error:#}")))
         })
     }
 }

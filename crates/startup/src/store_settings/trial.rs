@@ -5,20 +5,24 @@ use std::io::ErrorKind;
 use anyhow::{Context, Result, anyhow, ensure};
 use cairn_alerts::Notice;
 use cairn_backup::places::Location;
+use cairn_config::RemoteBucket;
 use cairn_config::store_wide::{Area, is_of_backup_place, is_within};
 use cairn_runtime::{SystemClock, random, threads};
-use cairn_s3_client::Request;
-use cairn_settings::Trial;
+use cairn_s3_client::{Bucket, ObjectSeries, Request};
+use cairn_settings::{Copies, Trial};
 use cairn_targets::Targets;
 use futures::future::try_join_all;
 use hyper::body::Bytes;
 
 use super::ProcessParts;
 use crate::backup::check_node;
-use crate::clients::remotes::{alerts, s3_client};
+use crate::clients::remotes::{alerts, bucket, s3_client};
 use crate::settings::backup::{location, tier_locations};
 
 const QUIET: &str = "sent no test, because the store is quiet";
+
+/// Number of copies that are looked up in a tier at the same time.
+const LOOKUPS_MAX: usize = 32;
 
 impl ProcessParts {
     /// Returns a line for each place or channel that has worked, or the first failure.
@@ -122,6 +126,27 @@ async fn try_tiers(trial: Trial) -> Result<Vec<String>> {
         .retain(|_, tier| concerns(&trial, &tier.section));
     let places = threads::spawn_blocking(move || tier_locations(&config)).await??;
     try_join_all(places.values().map(try_place)).await
+}
+
+/// Returns those of `copies` that the bucket of a tier lacks.
+pub(super) async fn find_missing(tier: RemoteBucket, copies: Copies) -> Result<Copies> {
+    let bucket = threads::spawn_blocking(move || bucket(&tier)).await??;
+    let mut missing = Copies::new();
+    for batch in Vec::from_iter(copies).chunks(LOOKUPS_MAX) {
+        let lookups = batch.iter().map(|copy| has_copy(&bucket, copy.0, copy.1));
+        let found = try_join_all(lookups).await?;
+        let absent = batch.iter().zip(found).filter(|(_, is_found)| !is_found);
+        missing.extend(absent.map(|(copy, _)| *copy));
+    }
+    Ok(missing)
+}
+
+async fn has_copy(bucket: &Bucket, id: u128, len: Option<u64>) -> Result<bool> {
+    let series = ObjectSeries::new(bucket, format!("{id:032x}"));
+    Ok(match len {
+        Some(len) => series.has_len(len).await?,
+        None => series.exists().await?,
+    })
 }
 
 /// Writes, reads and deletes a small file.
