@@ -48,18 +48,42 @@ pub(crate) fn read_change(body: &[u8]) -> Result<Change, ChangeError> {
     })
 }
 
-/// Returns the fields of a change for the audit log. A mistyped name may stand for a secret, so its value is hidden too.
+/// Returns the fields of a change for the audit log. Call [`hide_unchecked`] unless the change succeeds.
 pub(crate) fn audited(body: &[u8]) -> Map<String, Value> {
     let mut change = read_change(body).unwrap_or_default();
     for (name, value) in &mut change.set {
         let has_login = value.contains("://") && value.contains('@');
-        if has_login || store_wide::is_secret(name) || store_wide::check_name(name).is_err() {
+        if has_login || store_wide::is_secret(name) {
             HIDDEN.clone_into(value);
         }
     }
     match serde_json::to_value(change) {
         Ok(Value::Object(fields)) => fields,
         _ => Map::new(),
+    }
+}
+
+/// Leaves only the names of existing settings in the audited fields of a change that was not accepted. Any other text
+/// may be a misplaced secret.
+pub(crate) fn hide_unchecked(fields: &mut Map<String, Value>) {
+    let is_known = |name: &str| store_wide::check_name(name).is_ok();
+    if let Some(Value::Object(set)) = fields.get_mut("set") {
+        set.retain(|name, _| is_known(name));
+        for value in set.values_mut() {
+            *value = HIDDEN.into();
+        }
+    }
+    if let Some(Value::Array(unset)) = fields.get_mut("unset") {
+        let is_section =
+            |name: &str| is_known(&format!("{name}.url")) || is_known(&format!("{name}.endpoint"));
+        for name in unset {
+            if !name
+                .as_str()
+                .is_some_and(|name| is_known(name) || is_section(name))
+            {
+                *name = HIDDEN.into();
+            }
+        }
     }
 }
 
@@ -137,12 +161,26 @@ mod tests {
 
     #[test]
     fn audit_log_gets_no_secret_of_a_change() {
-        let body = br#"{"set": {"backup.retention": "30d", "backup.secret_key": "hush", "alerts.smtp_pasword": "hush",
+        let body = br#"{"set": {"backup.retention": "30d", "backup.secret_key": "hush",
             "alerts.webhooks.a.url": "https://a.invalid/hush", "backup.endpoint": "https://key:hush@s3.invalid"}}"#;
         let fields = Value::Object(audited(body)).to_string();
         assert!(
             fields.contains("30d") && !fields.contains("hush"),
             "{fields}"
         );
+    }
+
+    #[test]
+    fn audit_log_gets_only_the_known_names_of_a_refused_change() {
+        let body = br#"{"set": {"alerts.smtp_url": "me:hush@mail.invalid", "alerts.smtp_pasword": "hush", "hush": ""},
+            "unset": ["tiers.cold", "alerts.smtp_password=hush"]}"#;
+        let mut fields = audited(body);
+        hide_unchecked(&mut fields);
+        let text = Value::Object(fields).to_string();
+        assert!(
+            text.contains("alerts.smtp_url") && text.contains("tiers.cold"),
+            "{text}"
+        );
+        assert!(!text.contains("hush"), "{text}");
     }
 }

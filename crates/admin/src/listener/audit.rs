@@ -111,6 +111,9 @@ impl Drop for AuditedCall<'_> {
         if record.path == PING && record.principal.is_some() {
             return;
         }
+        if record.path == config::CHANGE_PATH && record.status != Some(StatusCode::OK.as_u16()) {
+            config::hide_unchecked(&mut record.parameters);
+        }
         record.duration = self.clock.monotonic().saturating_sub(self.start);
         self.log.record(&record);
     }
