@@ -38,6 +38,7 @@ mod restore;
 pub(crate) mod rewind;
 pub(crate) mod rotate;
 pub(crate) mod scrub;
+mod secret_input;
 mod status;
 mod steps;
 pub(crate) mod stop;

@@ -1,6 +1,6 @@
 //! `cairn admin access-key`.
 
-use std::io;
+use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
@@ -15,7 +15,7 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 
 use super::key_terms::TermsArguments;
-use super::{Cli, report_line, report_mistakes, request, users};
+use super::{Cli, report_line, report_mistakes, request, secret_input, users};
 use crate::text::Table;
 
 /// Maximum length of a secret key file in bytes.
@@ -110,10 +110,12 @@ impl KeyArguments {
         let Some(path) = &self.secret_key_file else {
             return Ok(None);
         };
-        let read = if path.as_os_str() == "-" {
-            text::read(io::stdin(), SECRET_LEN_MAX)
-        } else {
+        let read = if path.as_os_str() != "-" {
             text::read_file(path, SECRET_LEN_MAX)
+        } else if io::stdin().is_terminal() {
+            secret_input::read_line("the secret key")
+        } else {
+            text::read(io::stdin(), SECRET_LEN_MAX)
         };
         let content =
             read.with_context(|| format!("cannot read the secret from {}", path.display()))?;

@@ -1,25 +1,31 @@
 //! `cairn admin config`, which shows and changes the settings that the store keeps, and checks a configuration file.
 
-use std::fmt;
-use std::io::{self, BufRead, IsTerminal};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fmt, io, thread};
 
 use anyhow::{Context, Result, bail, ensure};
 use cairn_admin::config::{
     CHANGE_PATH, Change, ChangeOutcome, PATH, SettingRow, SettingsReport, Source,
 };
-use cairn_admin_api::printable;
+use cairn_admin_api::peer::CommandError;
+use cairn_admin_api::{ErrorCode, printable};
 use cairn_config::store_wide::{self, Area, Values, is_within};
 use cairn_config::{Config, Environment};
+use cairn_runtime::SystemClock;
 use cairn_types::mode::Mode;
 use clap::Subcommand;
 use serde::Serialize;
 
-use super::{Cli, block_on, consent, print, report_line, request};
+use super::steps::POLL_INTERVAL;
+use super::{Cli, block_on, consent, print, report_line, request, secret_input};
 use crate::text::{Table, Text};
 
 /// Value that stands for a line of standard input.
 const STANDARD_INPUT: &str = "-";
+
+/// Time for which a change waits for a store that is starting or electing a leader.
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Subcommand of `cairn admin config`.
 #[derive(Debug, Subcommand)]
@@ -37,7 +43,8 @@ pub(crate) enum ConfigCommand {
     /// Change settings, all of them or none.
     ///
     /// A new place is written to and a new channel gets a test message first. If that fails, nothing is changed. The
-    /// names are those of the configuration file. A bucket of another server also takes `secret_key`.
+    /// names are those of the configuration file. A bucket of another server also takes `secret_key`. A new address
+    /// needs its password, token or secret key again.
     Set {
         /// Settings with their values. The value `-` is read from standard input, which keeps a secret out of the
         /// shell's history.
@@ -46,7 +53,7 @@ pub(crate) enum ConfigCommand {
         /// Remove this setting or section in the same step.
         #[arg(long, value_name = "NAME")]
         unset: Vec<String>,
-        /// Try no place or channel, and allow a tier in use to move.
+        /// Try no place or channel.
         #[arg(long)]
         force: bool,
         /// Agree to a change that lowers the protection of data. Without a terminal, such a change needs this.
@@ -58,7 +65,7 @@ pub(crate) enum ConfigCommand {
         /// Settings or sections, such as `backup.endpoint` or `alerts.webhooks.chat`.
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
-        /// Try no place or channel, and allow a tier in use to be removed.
+        /// Try no place or channel.
         #[arg(long)]
         force: bool,
         /// Agree to a change that lowers the protection of data. Without a terminal, such a change needs this.
@@ -99,7 +106,7 @@ pub(super) fn run(
             yes,
         } => {
             let change = Change {
-                set: read_values(settings, &mut io::stdin().lock())?,
+                set: read_values(settings, secret_input::read_line)?,
                 unset: unset.clone(),
                 force: *force,
                 yes: *yes,
@@ -145,13 +152,46 @@ fn show(cli: &Cli, scope: Option<&str>, shows_defaults: bool) -> Result<()> {
 fn send(cli: &Cli, mut change: Change) -> Result<()> {
     let outcome: ChangeOutcome = consent::send(|yes| {
         change.yes |= yes;
-        block_on(cli.api.post(CHANGE_PATH, &change))
+        outlast_start(|| block_on(cli.api.post(CHANGE_PATH, &change)))
     })?;
     cli.print(&outcome, || outcome.text())
 }
 
+/// Repeats a change for as long as the store replies that it cannot take one yet, and so has changed nothing.
+fn outlast_start<T>(
+    mut attempt: impl FnMut() -> Result<Result<T, CommandError>>,
+) -> Result<Result<T, CommandError>> {
+    let clock = SystemClock::shared();
+    let deadline = clock.monotonic() + START_TIMEOUT;
+    let mut is_announced = false;
+    loop {
+        let error = match attempt()? {
+            Err(error)
+                if matches!(
+                    error.code(),
+                    Some(ErrorCode::Starting | ErrorCode::Unavailable)
+                ) =>
+            {
+                error
+            }
+            response => return Ok(response),
+        };
+        if clock.monotonic() >= deadline {
+            return Ok(Err(error));
+        }
+        if !is_announced {
+            report_line(&format!("waiting: {error}"));
+            is_announced = true;
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+}
+
 /// Splits arguments of the form `NAME=VALUE`. No error repeats an argument, which may be a misplaced secret.
-fn read_values(arguments: &[String], input: &mut impl BufRead) -> Result<Values> {
+fn read_values(
+    arguments: &[String],
+    mut read_line: impl FnMut(&str) -> io::Result<String>,
+) -> Result<Values> {
     let mut values = Values::new();
     for (number, argument) in (1..).zip(arguments) {
         let Some((name, typed)) = argument.split_once('=') else {
@@ -160,15 +200,10 @@ fn read_values(arguments: &[String], input: &mut impl BufRead) -> Result<Values>
             );
         };
         store_wide::check_name(name).map_err(anyhow::Error::msg)?;
-        let mut value = typed.to_owned();
-        if typed == STANDARD_INPUT {
-            if io::stdin().is_terminal() {
-                report_line(&format!("Enter {name}:"));
-            }
-            value.clear();
-            input.read_line(&mut value).context("read standard input")?;
-            value.truncate(value.trim_end_matches(['\r', '\n']).len());
-        }
+        let value = match typed {
+            STANDARD_INPUT => read_line(name).context("read standard input")?,
+            _ => typed.to_owned(),
+        };
         let earlier = values.insert(name.to_owned(), value);
         ensure!(earlier.is_none(), "{name} is named twice");
     }
@@ -272,7 +307,30 @@ mod tests {
 
     fn read(arguments: &[&str]) -> Result<Values> {
         let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
-        read_values(&arguments, &mut "first\r\nsecond".as_bytes())
+        let mut lines = ["first", "second"].into_iter();
+        read_values(&arguments, |_| Ok(lines.next().unwrap().to_owned()))
+    }
+
+    #[test]
+    fn change_waits_for_a_start_but_is_not_repeated_after_an_unknown_outcome() {
+        let mut codes = [
+            ErrorCode::Starting,
+            ErrorCode::Unavailable,
+            ErrorCode::Incomplete,
+        ]
+        .into_iter();
+        let response = outlast_start::<()>(|| {
+            let code = codes.next().unwrap();
+            Ok(Err(CommandError::Refused {
+                status: code.status(),
+                code: Some(code),
+                text: String::new(),
+            }))
+        });
+        assert_eq!(
+            response.unwrap().unwrap_err().code(),
+            Some(ErrorCode::Incomplete)
+        );
     }
 
     #[test]
