@@ -1,6 +1,7 @@
 //! `cairn admin key`: lists and changes the cluster keys, and saves the master key. No request or response contains key material.
 
 pub mod reseal;
+pub mod secrets;
 
 use std::sync::Arc;
 use std::time::Duration;

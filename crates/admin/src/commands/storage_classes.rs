@@ -2,12 +2,14 @@
 
 use cairn_admin_api::ChangeError;
 use cairn_census::storage_classes::{MappingError, map_to_pool, map_to_tier, unmap};
+use cairn_census::tiers::TierInventory;
 use cairn_cluster_client::reports::ProcessReport;
 use cairn_cluster_client::topology::Layout;
+use cairn_settings::describe_contents;
 use cairn_status::inspect::processes::tiers::missing_tier;
 use cairn_types::cluster::Profile;
 use cairn_types::id::PoolId;
-use cairn_types::namespace::LIFECYCLE_VERSION;
+use cairn_types::namespace::{LIFECYCLE_VERSION, TIER_CHECK_VERSION};
 use cairn_types::storage_class::{StorageClass, parse_disk_class};
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +21,18 @@ pub const LIST_PATH: &str = "/admin/v1/storage-classes";
 
 /// Path of the endpoint that takes a [`ClassChange`] and returns the [`ClassMapping`].
 pub const MAP_PATH: &str = "/admin/v1/map-storage-class";
+
+/// Path of the endpoint that returns a [`TierUse`] for each cold tier that is not empty.
+pub const TIERS_PATH: &str = "/admin/v1/tier-contents";
+
+/// Contents of a cold tier.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TierUse {
+    /// Name of the tier.
+    pub tier: String,
+    /// Description of the contents, such as `3 archived versions`.
+    pub contents: String,
+}
 
 /// Request to change the target of a storage class.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,6 +83,18 @@ pub(crate) async fn list(admin: &Admin) -> Result<Vec<ClassMapping>, ChangeError
     Ok(StorageClass::ALL
         .map(|class| describe(&layout, class, &meta_nodes))
         .into())
+}
+
+pub(crate) async fn tiers(admin: &Admin) -> Result<Vec<TierUse>, ChangeError> {
+    let manager = &admin.manager;
+    manager.require_format(TIER_CHECK_VERSION).await?;
+    let layout = manager.layout().await?;
+    let inventory = TierInventory::take(&manager.meta, &layout).await?;
+    let tiers = inventory.tiers.iter().map(|(tier, contents)| TierUse {
+        tier: tier.clone(),
+        contents: describe_contents(contents, inventory.is_complete),
+    });
+    Ok(tiers.collect())
 }
 
 pub(crate) async fn map(admin: &Admin, request: ClassChange) -> Result<ClassMapping, ChangeError> {

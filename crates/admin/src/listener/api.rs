@@ -214,7 +214,9 @@ endpoints! {
         PlacementGroups = placement::PATH => placement::list(admin),
         Restore = restore::PATH => restore::show(admin),
         Scrub = scrub::STATUS_PATH => scrub::show(admin),
+        Secrets = keys::secrets::PATH => keys::secrets::list(admin),
         StorageClasses = storage_classes::LIST_PATH => storage_classes::list(admin),
+        TierContents = storage_classes::TIERS_PATH => storage_classes::tiers(admin),
         Targets = events::TARGETS_PATH => std::future::ready(events::targets(admin)),
     }
     POST, BODY_LIMIT {

@@ -4,10 +4,12 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use cairn_admin::keys::reseal::{Resealing, STEP_PATH, Tally};
+use cairn_admin::keys::secrets::{self, SecretGroup, SecretKind};
 use cairn_admin::keys::{
     CHANGE_PATH, Key, KeyAction, KeyChange, LIST_PATH, SAVE_MASTER_PATH, SaveMasterKeys,
     SavedMasterKeys,
 };
+use cairn_admin_api::printable;
 use cairn_admin_api::units::{Time, counted};
 use cairn_types::key_names::IDENTITY_KEY;
 use clap::{Args, Subcommand};
@@ -46,6 +48,10 @@ pub(crate) enum KeyCommand {
     Disable(KeyName),
     /// Make a disabled key usable again.
     Enable(KeyName),
+    /// List the secrets that the store keeps, without their values.
+    ///
+    /// A master key opens them in every backup and database file of its time. If it has leaked, replace them.
+    Secrets,
     /// Write the master key from the server's memory back to its file.
     ///
     /// Use it when the status reports that the configured key file is missing or wrong. Mount the file's medium
@@ -92,6 +98,12 @@ pub(super) fn run(cli: &Cli, command: Option<&KeyCommand>) -> Result<ExitCode> {
             cli.print(&keys, || keys_table(&keys))?;
             return Ok(ExitCode::SUCCESS);
         }
+        KeyCommand::Secrets => {
+            let groups: Vec<SecretGroup> = request(cli.api.get(secrets::PATH))?;
+            let lines: Vec<String> = groups.iter().map(secret_line).collect();
+            cli.print(&groups, || lines.join("\n"))?;
+            return Ok(ExitCode::SUCCESS);
+        }
         KeyCommand::Rotate(key) => {
             let Key { name, version, .. } = change(key, KeyAction::Rotate)?;
             return reseal(cli, &name, Some(version)).with_context(|| {
@@ -103,6 +115,35 @@ pub(super) fn run(cli: &Cli, command: Option<&KeyCommand>) -> Result<ExitCode> {
     };
     cli.print(&key, || format!("{verb} key {}", key.name))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Names a group of secrets, with the way to replace them.
+pub(super) fn secret_line(group: &SecretGroup) -> String {
+    let (title, remedy) = match group.kind {
+        SecretKind::ClusterKeys => ("cluster keys", "`cairn admin key rotate NAME`"),
+        SecretKind::RootAccessKeys => (
+            "further keys of the root user",
+            "`cairn admin access-key delete KEY`",
+        ),
+        SecretKind::AccessKeys => (
+            "access keys of users and accounts",
+            "`cairn admin access-key create`, then `delete`",
+        ),
+        SecretKind::Settings => (
+            "settings",
+            "get a new secret from its receiver, then `cairn admin config set NAME=-`",
+        ),
+        SecretKind::Topics => ("URLs of topics", "their owners set new ones"),
+        SecretKind::Imports => (
+            "keys of the sources of imports",
+            "replace them at the source",
+        ),
+    };
+    let names = printable::line(&group.names.join(", "));
+    match group.count.saturating_sub(group.names.len()) {
+        0 => format!("{title} ({remedy}): {names}"),
+        more => format!("{title} ({remedy}): {names} and {more} more"),
+    }
 }
 
 fn save_master(cli: &Cli, is_spare: bool) -> Result<ExitCode> {

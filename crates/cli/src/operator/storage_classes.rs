@@ -1,7 +1,9 @@
 //! `cairn admin storage-class`.
 
 use anyhow::Result;
-use cairn_admin::storage_classes::{ClassChange, ClassMapping, LIST_PATH, MAP_PATH, Target};
+use cairn_admin::storage_classes::{
+    ClassChange, ClassMapping, LIST_PATH, MAP_PATH, TIERS_PATH, Target, TierUse,
+};
 use cairn_types::storage_class::disk_class_name;
 use clap::{ArgGroup, Subcommand};
 
@@ -15,7 +17,8 @@ pub(crate) enum StorageClassCommand {
     /// Map a storage class to a pool of disks, or to a cold tier.
     ///
     /// With a pool, new objects of the class are written there, and `cairn admin convert` moves the existing
-    /// ones. With a tier, all objects of the class move there, and clients must restore them before reading.
+    /// ones. With a tier, all objects of the class on the disks move there, and clients must restore them before
+    /// reading. Those in another tier stay in that one.
     #[command(group(ArgGroup::new("place").args(["profile", "tier"]).required(true)))]
     Set {
         /// Storage class other than STANDARD, such as GLACIER.
@@ -45,7 +48,7 @@ pub(super) fn run(cli: &Cli, command: Option<&StorageClassCommand>) -> Result<()
         StorageClassCommand::List => {
             let all: Vec<ClassMapping> = request(cli.api.get(LIST_PATH))?;
             all.iter().for_each(warn);
-            return cli.print(&all, || classes_table(&all));
+            return cli.print(&all, || with_tier_contents(cli, &classes_table(&all)));
         }
         StorageClassCommand::Set {
             class,
@@ -64,7 +67,25 @@ pub(super) fn run(cli: &Cli, command: Option<&StorageClassCommand>) -> Result<()
     let body = ClassChange { class, target };
     let mapping: ClassMapping = request(cli.api.post(MAP_PATH, &body))?;
     warn(&mapping);
-    cli.print(&mapping, || mapping_text(&mapping))
+    cli.print(&mapping, || {
+        with_tier_contents(cli, &mapping_text(&mapping))
+    })
+}
+
+/// Appends a line for each cold tier that is not empty, whatever is mapped to it.
+fn with_tier_contents(cli: &Cli, text: &str) -> String {
+    let mut lines = vec![text.trim_end().to_owned()];
+    match request::<Vec<TierUse>>(cli.api.get(TIERS_PATH)) {
+        Ok(tiers) => lines.extend(
+            tiers
+                .iter()
+                .map(|TierUse { tier, contents }| format!("tier {tier} holds {contents}")),
+        ),
+        Err(error) => report_line(&format!(
+            "warning: the contents of the cold tiers are not known: {error}"
+        )),
+    }
+    lines.join("\n")
 }
 
 fn warn(mapping: &ClassMapping) {
@@ -95,7 +116,9 @@ pub(crate) fn classes_table(mappings: &[ClassMapping]) -> String {
 fn mapping_text(mapping: &ClassMapping) -> String {
     let ClassMapping { class, profile, .. } = mapping;
     match (mapping.pool, &mapping.tier) {
-        (_, Some(tier)) => format!("new and existing objects of {class} move to tier {tier}"),
+        (_, Some(tier)) => format!(
+            "new objects of {class}, and those on the disks, move to tier {tier}; those in another tier stay there"
+        ),
         (Some(_), None) => format!(
             "new objects of {class} are stored as {profile} on disks of class {}; `cairn admin convert --all` moves \
              existing ones",
