@@ -7,6 +7,7 @@ pub(super) mod one_server;
 use std::rc::Rc;
 
 use anyhow::Result;
+use cairn_admin::keys::secrets::SecretGroup;
 use cairn_admin_api::status::ClusterStatus;
 use cairn_rpc::identity::Role;
 
@@ -18,6 +19,9 @@ use super::waiting::Waiter;
 pub(super) trait Site {
     /// Returns the present status.
     fn status(&self) -> Result<ClusterStatus>;
+
+    /// Returns the result of `cairn admin key secrets`.
+    fn secrets(&self) -> Result<Vec<SecretGroup>>;
 
     /// Returns the files of the master key.
     fn master_key_files(&self) -> Result<MasterKeyFiles>;

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use cairn_admin::keys::secrets::{self, SecretGroup};
 use cairn_admin::listener::api;
 use cairn_admin_api::peer::AdminClient;
 use cairn_admin_api::status::ClusterStatus;
@@ -75,6 +76,15 @@ impl ClusterDirectory {
 }
 
 impl Site for ClusterDirectory {
+    fn secrets(&self) -> Result<Vec<SecretGroup>> {
+        if let Processes::Local(api) = &self.processes {
+            return request(api.get(secrets::PATH));
+        }
+        let list = |machine: &Machine| machine.run("cairn-cluster admin key secrets --json").ok();
+        let output = self.machines().find_map(list);
+        serde_json::from_str(&output.context("no gateway responds")?).context("parse the secrets")
+    }
+
     /// Gets the status of machines by SSH, which works whichever root keys and CA they have at the moment.
     fn status(&self) -> Result<ClusterStatus> {
         let machines = match &self.processes {

@@ -4,6 +4,7 @@ use std::cell::OnceCell;
 use std::rc::Rc;
 
 use anyhow::{Context, Result, ensure};
+use cairn_admin::keys::secrets::SecretGroup;
 use cairn_admin_api::status::ClusterStatus;
 use cairn_rpc::identity::Role;
 use serde::Deserialize;
@@ -110,6 +111,15 @@ impl Kubernetes {
 }
 
 impl Site for Kubernetes {
+    fn secrets(&self) -> Result<Vec<SecretGroup>> {
+        let frontend = self.frontend.reference();
+        let arguments = [
+            "exec", &frontend, "--", "cairn", "admin", "key", "secrets", "--json",
+        ];
+        let output = program::run(&mut self.kubectl.command(&arguments), "")?;
+        serde_json::from_str(&output).context("parse the secrets")
+    }
+
     fn status(&self) -> Result<ClusterStatus> {
         let frontend = self.frontend.reference();
         let arguments = [

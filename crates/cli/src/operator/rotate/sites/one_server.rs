@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, bail, ensure};
+use cairn_admin::keys::secrets::{self, SecretGroup};
 use cairn_admin::listener::api;
 use cairn_admin::placement;
 use cairn_admin_api::ErrorCode;
@@ -83,6 +84,10 @@ impl OneServer {
 }
 
 impl Site for OneServer {
+    fn secrets(&self) -> Result<Vec<SecretGroup>> {
+        request(self.api.get(secrets::PATH))
+    }
+
     fn status(&self) -> Result<ClusterStatus> {
         let status: ClusterStatus = request(self.api.query(api::STATUS))?;
         if status.disk_sleep().is_some() {
