@@ -10,6 +10,7 @@ mod certificates;
 mod folders;
 mod master_key;
 mod program;
+mod remains;
 mod root_keys;
 mod sites;
 mod waiting;
@@ -17,6 +18,7 @@ mod waiting;
 use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
+use cairn_admin::keys::secrets::SecretGroup;
 use cairn_config::Period;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
@@ -69,6 +71,9 @@ struct Outcome {
     /// Ids of the keys in the file of master keys.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     master_keys: Vec<String>,
+    /// Secrets that the rotation has left valid; `None` if they are not known, or do not matter.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    secrets: Option<Vec<SecretGroup>>,
     /// Sentences for the operator.
     #[serde(skip)]
     lines: Vec<String>,

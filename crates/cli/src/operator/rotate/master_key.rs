@@ -51,7 +51,9 @@ pub(super) fn rotate(site: &dyn Site, waiter: &Waiter, makes_key: bool) -> Resul
     install(&files, &kept, &keys)?;
     waiter.until(|| require_unloaded(&site.status()?, &unused))?;
     next.remove()?;
-    Ok(outcome(&files.main, &kept, &unused))
+    let mut outcome = outcome(&files.main, &kept, &unused);
+    outcome.add_opened_secrets(site.secrets());
+    Ok(outcome)
 }
 
 /// Returns the keys of all files, each once, beginning with those of the main file.
@@ -193,6 +195,7 @@ fn outcome(main: &StoredFile, kept: &[MasterKey], removed: &[MasterKey]) -> Outc
         files: vec![main.to_string()],
         lines: described.chain(of_removed).collect(),
         master_keys: ids,
+        secrets: None,
     }
 }
 

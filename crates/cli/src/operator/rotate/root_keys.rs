@@ -25,17 +25,21 @@ pub(super) fn rotate(site: &dyn Site, waiter: &Waiter) -> Result<Outcome> {
     let next = file.next();
     let content = next.read_or_create(|| Ok(RootPair::generate().replace_in("")))?;
     let pair = RootPair::parse(&content).with_context(|| format!("{next} has no root keys"))?;
+    // Afterwards, this command may have only the old keys.
+    let secrets = site.secrets();
     site.install_root_keys(&pair, waiter)?;
     next.remove()?;
     let access_key = &pair.access_key;
-    Ok(Outcome {
+    let mut outcome = Outcome {
         files: vec![file.to_string()],
         lines: vec![
             format!("The root keys are new. The access key is {access_key}, and the secret key is in {file}."),
             "The old keys no longer work: load the new ones wherever you use them, and keep a copy.".to_owned(),
         ],
         ..Outcome::default()
-    })
+    };
+    outcome.add_access_keys(secrets.or_else(|_| site.secrets()));
+    Ok(outcome)
 }
 
 impl RootPair {
