@@ -29,7 +29,7 @@ def change_the_retention(operator: ClusterOperator) -> None:
     if shown(operator, "backup.retention") != before:
         raise Violation("command", "a refused `config set` has changed the retention")
     days = f"{operator.random.randint(4, 60)}d"
-    must_succeed(operator.admin("config", "set", f"backup.retention={days}"), "command")
+    must_succeed(operator.admin("config", "set", f"backup.retention={days}", "--yes"), "command")
     restart_each(operator, operator.random.sample(operator.running("meta"), 1))
     operator.recover()
     if (found := shown(operator, "backup.retention")) != days:

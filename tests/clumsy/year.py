@@ -89,7 +89,7 @@ class YearOwner(Owner):
 
     def set_retention(self) -> None:
         keep = f"daily:7,weekly:4,monthly:{self.months}"
-        self.must("config", "set", f"backup.retention={self.retention_days}d", f"backup.keep={keep}")
+        self.must("config", "set", f"backup.retention={self.retention_days}d", f"backup.keep={keep}", "--yes")
 
     def resize_destination(self, size: int) -> None:
         self.shell.run(f"mount -o remount,size={size} {self.share}")
@@ -190,7 +190,7 @@ def forget_all_but_the_newest(owner: YearOwner) -> None:
 def lower_the_retention(owner: YearOwner) -> None:
     """The schedule must delete nothing for this. Without a terminal, the next `backup now --wait` makes room."""
     kept = owner.lasting_points()
-    owner.must("config", "set", "backup.retention=1ms", "--unset", "backup.keep")
+    owner.must("config", "set", "backup.retention=1ms", "--unset", "backup.keep", "--yes")
     owner.machine.admin("backup", "now")
     if owner.watch(lambda _: kept - owner.points().keys(), SCHEDULE_SECONDS):
         raise Violation("retention", f"the schedule has deleted {sorted(kept - owner.points().keys())}")
@@ -231,7 +231,7 @@ def mistype_the_retention(owner: YearOwner) -> None:
     """A setting alone deletes no point before its time."""
     owner.back_up()
     kept = owner.lasting_points()
-    owner.must("config", "set", "backup.retention=30s", "--unset", "backup.keep")
+    owner.must("config", "set", "backup.retention=30s", "--unset", "backup.keep", "--yes")
     owner.back_up()
     owner.must("backup", "prune", "--yes")
     owner.must("backup", "prune", "--shorten", "--dry-run")

@@ -90,7 +90,7 @@ fn status_convert_drain_and_what_if_keep_classes_of_disks_apart() {
 }
 
 #[test]
-fn tier_must_be_configured_and_causes_a_warning_when_its_settings_are_removed() {
+fn tier_must_be_configured_and_outlasts_its_variables_only_while_it_is_needed() {
     let scratch = Scratch::new("tier-settings");
     let options = Options::new(&scratch, scratch.disks(1));
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -113,6 +113,13 @@ fn tier_must_be_configured_and_causes_a_warning_when_its_settings_are_removed() 
     let listed = admin_json(&server, &["storage-class", "list"]);
     assert!(listed.as_array().unwrap().contains(&mapping), "{listed}");
     server.kill();
-    let warning = ["warning: tier cold is not configured on the server"];
-    assert_prints(&Server::start(&options), &["status"], &warning);
+    let server = Server::start(&options);
+    assert_prints(&server, &words("config show tiers"), &["s3://archive"]);
+    server.kill();
+
+    let server = Server::start(&with_tier);
+    admin_json(&server, &words("storage-class unset GLACIER"));
+    server.kill();
+    let server = Server::start(&options);
+    assert_prints(&server, &words("config show tiers"), &["nothing is set"]);
 }

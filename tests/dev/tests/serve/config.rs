@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use cairn_dev_tests::request::Request;
 use cairn_dev_tests::server::{ACCESS_KEY, SECRET_KEY, Server};
 use cairn_dev_tests::webhook::Webhook;
 use serde_json::Value;
@@ -78,6 +79,14 @@ fn pinned_retention_is_refused_to_the_command_and_outlasts_its_line_and_a_restor
     // A change waits for the adoption of the pins.
     run(&server, "config set backup.full_interval=2d", 0);
     run(&server, "backup now --wait", 0);
+    let older = run(&server, "backup list", 0)["points"][0]["time_ms"].to_string();
+    run(&server, "config set backup.keep=monthly:12", 0);
+    assert_refused(
+        &server,
+        "config unset backup.keep",
+        "falls below monthly:12",
+    );
+    run(&server, "backup now --wait", 0);
     assert!(server.terminate(TIMEOUT).success());
 
     let server = Server::start(&plain);
@@ -86,9 +95,10 @@ fn pinned_retention_is_refused_to_the_command_and_outlasts_its_line_and_a_restor
     server.kill();
 
     let (_new, new) = successor(&plain, 1);
-    assert!(!restore(&new, &[], 0).contains("Warning"));
+    assert!(!restore(&new, &["--point", &older], 0).contains("Warning"));
     let restored = Server::start(&new);
     assert_eq!(shown(&restored, "backup.retention"), ["30d", "store"]);
+    assert_eq!(shown(&restored, "backup.keep"), ["monthly:12", "store"]);
     assert_eq!(shown(&restored, "alerts.name"), ["office", "store"]);
 }
 
@@ -122,8 +132,29 @@ fn tier_remote_and_target_are_tried_and_usable_at_once() {
     run(&server, "events test hook", 0);
     assert_eq!(webhook.posts().len(), 2);
     run(&server, "storage-class set GLACIER --tier cold", 0);
-    assert_refused(&server, "config unset tiers.cold", "may become unreadable");
-    run(&server, "config unset tiers.cold --force", 0);
+    assert_refused(
+        &server,
+        "config unset tiers.cold --force",
+        "is mapped to it",
+    );
+    let moved = "config set replication.remotes.west.endpoint=http://127.0.0.1:1";
+    assert_refused(
+        &server,
+        moved,
+        "enter replication.remotes.west.secret_key again",
+    );
+    let secrets = run(&server, "key secrets", 0).to_string();
+    assert!(secrets.contains("tiers.cold.secret_key"), "{secrets}");
+
+    run(&server, "bucket create watched", 0);
+    let rules = "<NotificationConfiguration><QueueConfiguration><Queue>arn:aws:sqs:us-east-1:000000000000:hook</Queue>\
+                 <Event>s3:ObjectCreated:*</Event></QueueConfiguration></NotificationConfiguration>";
+    let put = Request::new("PUT", "/watched").query("notification", "");
+    server.root().send(put.body(rules)).ok();
+    let removal = "config unset events.targets.hook";
+    assert_refused(&server, removal, "for the rules of watched");
+    run(&server, &format!("{removal} --yes"), 0);
+    run(&server, "config unset replication.remotes.west", 0);
 
     let file = options.disks[0].with_file_name("checked.toml");
     let check = format!("config check {}", file.display());

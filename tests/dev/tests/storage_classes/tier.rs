@@ -195,7 +195,7 @@ fn damaged_or_missing_copy_is_not_restored_until_it_is_put_back() {
 }
 
 #[test]
-fn tier_that_is_away_or_unknown_only_delays_the_work() {
+fn tier_that_is_away_only_delays_the_work_and_outlasts_its_variables() {
     let mut pair = Pair::start("tier-away");
     let server = &pair.server;
     let [old, _] = ["old", "deleted"].map(|key| put_cold(server, key, 100 * KIB));
@@ -215,6 +215,7 @@ fn tier_that_is_away_or_unknown_only_delays_the_work() {
     assert_eq!(restore(server, "old", LONG), 202);
     succeed(server, object("DELETE", "deleted"));
     eventually(server, || all_fail(server));
+    assert!(succeed(server, object("GET", "new")).body == new);
 
     pair.server.kill();
     pair.tier = Server::start(&tier_options);
@@ -222,19 +223,57 @@ fn tier_that_is_away_or_unknown_only_delays_the_work() {
     without_tier
         .environment
         .retain(|(name, _)| !name.starts_with("CAIRN_TIERS"));
-    let server = Server::start(&without_tier);
-    eventually(&server, || {
-        all_fail(&server) && server.log().contains("set tiers.cold.url")
-    });
-    assert!(succeed(&server, object("GET", "new")).body == new);
-
-    server.kill();
-    pair.server = Server::start(&options);
+    pair.server = Server::start(&without_tier);
     let server = &pair.server;
     await_restore(server, "old", &old);
     eventually(server, || {
         is_archived(server, "new") && pair.copies().len() == 2
     });
+    assert_stays_with_its_objects(&pair);
+}
+
+/// Tries to remove and to move a tier that has two versions, and is not pinned.
+fn assert_stays_with_its_objects(pair: &Pair) {
+    let server = &pair.server;
+    let assert_refused = |command: &str, reason: &str| {
+        let ran = server.admin(&command.split(' ').collect::<Vec<_>>());
+        assert_eq!(ran.status.code(), Some(1), "{}", ran.stdout);
+        assert!(ran.stderr.contains(reason), "{}", ran.stderr);
+    };
+    let contents = "holds 2 archived versions";
+    for command in ["storage-class unset GLACIER", "storage-class list"] {
+        let output = admin(server, command);
+        assert!(output.contains(contents), "{output}");
+    }
+    assert_refused("config unset tiers.cold --force --yes", contents);
+
+    let move_to = |prefix: &str| format!("config set tiers.cold.url=s3://{BUCKET}/{prefix}");
+    let mut moved = Vec::new();
+    for copy in pair.copies() {
+        assert_refused(&(move_to("moved") + " --force --yes"), "copy all objects");
+        let key = copy.replace("copies/", "moved/");
+        let content = succeed(&pair.tier, object("GET", &copy)).body;
+        succeed(&pair.tier, object("PUT", &key).body(content));
+        moved.push(key);
+    }
+    admin(server, &move_to("moved"));
+
+    // A tier that has lost its objects can be given up.
+    for key in &moved {
+        succeed(&pair.tier, object("DELETE", key));
+    }
+    assert_refused(&move_to("empty"), "will count as lost");
+    admin(server, &(move_to("empty") + " --yes"));
+    for key in ["old", "new"] {
+        succeed(server, object("DELETE", key));
+    }
+    let is_removed = || {
+        server
+            .admin(&["config", "unset", "tiers.cold"])
+            .status
+            .success()
+    };
+    eventually(server, is_removed);
 }
 
 #[test]

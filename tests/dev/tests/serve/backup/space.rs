@@ -148,7 +148,7 @@ fn full_bucket_is_announced_and_only_an_operator_makes_room_with_unexpired_point
     assert!(report.contains("enlarge the place"), "{report}");
     assert!(listed(&server).ends_with(&points));
 
-    let changed = run(&server, "config set backup.retention=1ms", 0).to_string();
+    let changed = run(&server, "config set backup.retention=1ms --yes", 0).to_string();
     assert!(changed.contains("prune --shorten"), "{changed}");
     run(&server, "backup now", 0);
     wait_for_status(&server, |status| {
