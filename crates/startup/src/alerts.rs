@@ -41,6 +41,7 @@ impl AlertService {
         };
         let service = Arc::clone(self);
         let monitor = monitor.clone();
+        let tried = Arc::clone(&remotes.tried_channels);
         remotes.alerts.run(tasks, move |channels, tasks| {
             let alerter = Alerter::start(
                 monitor.clone(),
@@ -48,6 +49,9 @@ impl AlertService {
                 directory.as_deref(),
                 tasks,
             );
+            for result in std::mem::take(&mut *tried.lock()) {
+                alerter.enter_trial(result);
+            }
             *service.0.lock() = Some(alerter);
         });
     }

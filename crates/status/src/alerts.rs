@@ -148,6 +148,16 @@ impl Alerter {
         })
     }
 
+    /// Enters a test of new settings as the last delivery, if its channel is among those in use.
+    pub fn enter_trial(&self, result: TestResult) {
+        let mut channels = self.channels.list.iter();
+        if channels.any(|one| one.name() == result.name && one.destination() == result.destination)
+        {
+            // With a full queue, the channel's state stays unknown.
+            let _ = self.test_results.try_send(result);
+        }
+    }
+
     fn can_send(&self) -> bool {
         !self.channels.list.is_empty() || self.pulse.is_some()
     }

@@ -17,8 +17,9 @@ use cairn_keys::VaultConfig;
 use cairn_policy::SecretKey;
 use cairn_remote::{HttpClient, Proxy};
 use cairn_replication::Remote;
-use cairn_runtime::{Secret, SystemClock, text, threads};
+use cairn_runtime::{Mutex, Secret, SystemClock, text, threads};
 use cairn_s3_client::{Bucket, Client, Credentials, Endpoint, WebIdentity};
+use cairn_status::alerts::TestResult;
 use cairn_targets::Targets;
 use http::Uri;
 
@@ -36,6 +37,8 @@ pub struct Remotes {
     pub(crate) targets: Targets,
     pub(crate) replication: cairn_replication::Remotes,
     pub(crate) alerts: Live<Channels>,
+    /// Deliveries of the last trial of new channels, which wait for the sender that uses those channels.
+    pub(crate) tried_channels: Arc<Mutex<Vec<TestResult>>>,
 }
 
 /// Backup and cold tiers of a process with metadata.

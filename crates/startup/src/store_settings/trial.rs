@@ -9,6 +9,7 @@ use cairn_config::store_wide::{Area, is_of_backup_place, is_within};
 use cairn_runtime::{SystemClock, random, threads};
 use cairn_s3_client::Request;
 use cairn_settings::Trial;
+use cairn_status::alerts::TestResult;
 use cairn_targets::Targets;
 use futures::future::try_join_all;
 use hyper::body::Bytes;
@@ -67,12 +68,18 @@ impl ProcessParts {
                     None => has_new(&["alerts.smtp_", "alerts.mail_"]),
                 }
         });
+        self.remotes.tried_channels.lock().clear();
         let mut lines = try_join_all(due.map(|channel| async move {
             let name = channel.name();
             channel
                 .send(notice)
                 .await
                 .with_context(|| format!("sending through {name} fails"))?;
+            self.remotes.tried_channels.lock().push(TestResult {
+                name: name.to_owned(),
+                destination: channel.destination(),
+                error: None,
+            });
             anyhow::Ok(format!("sent a test message to {}", channel.destination()))
         }))
         .await?;
