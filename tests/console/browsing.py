@@ -138,6 +138,12 @@ def confirm(page: Page) -> None:
     settle(page)
 
 
+def agree(page: Page, question: str) -> None:
+    """Answers the question that a submitted form has raised."""
+    expect(refusal(page)).to_contain_text(question)
+    press(page, "Yes, go on")
+
+
 def notice(page: Page) -> Locator:
     settle(page)
     return page.locator("#notice").get_by_role("status")

@@ -108,9 +108,16 @@ class DevServer(dev_server.DevServer, Server):
     """`cairn dev`, with the clients of `Server`."""
 
     def __init__(
-        self, directory: Path, *arguments: str, env: Mapping[str, str] | None = None, directories: int = 1
+        self,
+        directory: Path,
+        *arguments: str,
+        env: Mapping[str, str] | None = None,
+        directories: int = 1,
+        subcommand: str = "dev",
     ) -> None:
-        dev_server.DevServer.__init__(self, directory, *arguments, disks=directories, variables=env)
+        dev_server.DevServer.__init__(
+            self, directory, *arguments, disks=directories, variables=env, subcommand=subcommand
+        )
         Server.__init__(
             self, self.endpoint, f"http://{self.console}/", Person("root", self.access_key, self.secret_key)
         )

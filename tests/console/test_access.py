@@ -284,3 +284,16 @@ def test_editor_explains_or_refuses_a_policy(page: Page, s3: Any, bucket: str) -
     check_page(page)
     save(page)
     assert stored_statements(s3, bucket) == [limited]
+
+
+@pytest.mark.full
+def test_missing_folder_draws_a_hint_and_a_denial_is_plain(
+    page: Page, browsers: Browsers, server: DevServer, bucket: str
+) -> None:
+    person = server.iam_user()
+    page.goto(f"give-access?bucket={bucket}&prefix=reprots/&to={person.arn}")
+    press(page, "Save")
+    expect(page.get_by_text("The folder reprots/ does not exist yet")).to_be_visible()
+    theirs = browsers.open(server, person)
+    theirs.goto("people")
+    expect(refusal(theirs)).to_have_text("You do not have permission for this.")

@@ -120,6 +120,20 @@ def test_changed_object_is_overwritten_only_on_request(store: DevServer, browser
 
 
 @pytest.mark.full
+def test_full_quota_is_named_in_the_preview_and_stops_the_restore(store: DevServer, browsers: Browsers) -> None:
+    s3 = store.client("s3")
+    s3.put_object(Bucket="docs", Key="file", Body=BODY)
+    back_up(store)
+    s3.delete_object(Bucket="docs", Key="file")
+    store.admin("bucket", "quota", "docs", "--bytes", "100")
+    page = browsers.open(store, store.root)
+    page.goto("restore-backup?bucket=docs&preview=on")
+    expect(page.get_by_text("may not fit into the quota")).to_be_visible()
+    press(page, "Restore")
+    expect(status(page)).to_contain_text("The work has stopped")
+
+
+@pytest.mark.full
 def test_objects_do_not_go_unasked_to_somebody_who_took_the_name(store: DevServer) -> None:
     s3 = store.client("s3")
     put_all(s3, "docs", ["private"])
@@ -129,7 +143,7 @@ def test_objects_do_not_go_unasked_to_somebody_who_took_the_name(store: DevServe
     stranger = store.client("s3", store.user("ann"))
     stranger.create_bucket(Bucket="docs")
     reply = Visitor(store, store.root).send("POST", "restore-backup-step?bucket=docs")
-    assert (reply.status, "now belongs to ann" in reply.text) == (409, True)
+    assert (reply.status, "go to ann" in reply.text, "--" in reply.text.split("<main")[1]) == (409, True, False)
     assert not stored_keys(stranger, "docs")
     store.admin("backup", "restore", "docs", "--to", "docs")
     assert stored_keys(stranger, "docs") == ["private"]

@@ -90,3 +90,20 @@ def test_search_among_too_many_buckets_is_reported_as_partial(start_server: Call
     assert listed(server, person) == ["many-0999", "many-1001"]
     assert "were not checked" in Visitor(server, person).get("").text
     assert shown(server, person, "many-1") == ["many-1000", "many-1001"]
+
+
+@pytest.mark.full
+def test_buckets_are_sorted_by_size_and_by_traffic(start_server: Callable[..., DevServer]) -> None:
+    server = start_server()
+    s3 = server.client("s3")
+    names = ["docs-a", "docs-b"]
+    for name, size in zip(names, (1, 9), strict=True):
+        s3.create_bucket(Bucket=name)
+        s3.put_object(Bucket=name, Key="file", Body=bytes(size << 10))
+    assert shown(server, server.root, "docs&sort=size") == names[::-1]
+    for _ in range(3):
+        s3.head_bucket(Bucket=names[0])
+    operator = Visitor(server, server.root)
+    for sort, expected in (("requests", names), ("received", names[::-1])):
+        busiest = operator.get(f"activity?all=buckets&sort={sort}").text
+        assert re.findall(">(docs-.)<", busiest)[:2] == expected

@@ -48,6 +48,8 @@ def test_reader_of_a_folder_is_offered_no_change_and_refused_all(
     expect(main.get_by_role("link", name=bucket)).to_be_visible()
     expect(main).not_to_contain_text("New bucket")
     go(page, bucket)
+    expect(listed_names(page)).to_have_text(["a"])
+    go(page, f"s3://{bucket}/private/")
     expect(main).to_contain_text("You may not list this folder")
     go(page, f"s3://{bucket}/shared")
     expect(listed_names(page)).to_have_text(["a"])

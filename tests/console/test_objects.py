@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from browsing import Browsers, check_page, confirm, notice, pick, press, refusal, shown_command, unfold
+from browsing import Browsers, agree, check_page, confirm, notice, pick, press, refusal, shown_command, unfold
 from contents import download, go, open_object, set_versioning, stored_keys
 from loopback import HTTP
 from playwright.sync_api import Page, expect
@@ -117,14 +117,12 @@ def test_old_version_is_found_downloaded_and_restored_by_the_shown_command(
 def test_tags_do_not_overwrite_a_concurrent_change_unnoticed(page: Page, s3: Any, bucket: str) -> None:
     put(s3, bucket, "text")
     open_object(page, bucket, KEY)
-    other = [{"Key": "by", "Value": "other"}]
+    other = [{"Key": "by", "Value": "other"}, {"Key": "team", "Value": "red"}]
     s3.put_object_tagging(Bucket=bucket, Key=KEY, Tagging={"TagSet": other})
     unfold(page, "Edit tags")
     save_row(page, 1, "team", "blue")
-    expect(refusal(page)).to_contain_text("in the meantime")
-    assert s3.get_object_tagging(Bucket=bucket, Key=KEY)["TagSet"] == other
-    press(page, "Save")
-    assert s3.get_object_tagging(Bucket=bucket, Key=KEY)["TagSet"] == [{"Key": "team", "Value": "blue"}]
+    agree(page, "“team” to “red” in the meantime")
+    assert s3.get_object_tagging(Bucket=bucket, Key=KEY)["TagSet"] == [other[0], {"Key": "team", "Value": "blue"}]
 
 
 @pytest.mark.full

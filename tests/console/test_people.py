@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 from botocore.exceptions import ClientError
-from browsing import Browsers, check_page, confirm, notice, press, refusal, settle, shown_command, unfold
+from browsing import Browsers, agree, check_page, confirm, notice, press, refusal, settle, shown_command, unfold
 from playwright.sync_api import Locator, Page, expect
 from servers import Person, Server, unique
 
@@ -248,8 +248,7 @@ def test_editor_keeps_input_and_overwrites_nothing_unnoticed(page: Page, server:
     review(page, reading("mine/é 写真 🪨/*"))
     iam.put_user_policy(**policy, PolicyDocument=json.dumps(reading("theirs/*")))
     press(page, "Save")
-    expect(refusal(page)).to_contain_text("in the meantime")
-    press(page, "Review document")
+    agree(page, "in the meantime")
     expect(page.get_by_role("deletion")).to_contain_text("theirs")
     assert iam.get_user_policy(**policy)["PolicyDocument"] == reading("theirs/*")
     press(page, "Save")

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 from botocore.exceptions import ClientError
-from browsing import Browsers, check_page, press, refusal, shown_command
+from browsing import Browsers, agree, check_page, press, refusal, shown_command
 from editing import document_field, fill, propose, review, save
 from playwright.sync_api import Page, expect
 from servers import DevServer, unique
@@ -132,9 +132,22 @@ def test_change_since_the_review_is_not_overwritten(page: Page, s3: Any, bucket:
     theirs = {"TagSet": [{"Key": "theirs", "Value": "1"}]}
     s3.put_bucket_tagging(Bucket=bucket, Tagging=theirs)
     press(page, "Save")
-    expect(refusal(page)).to_contain_text("changed in the meantime")
+    expect(review(page)).to_contain_text("in the meantime")
     assert stored(s3, bucket, "tags") == theirs
-    assert "mine" in document_field(page).input_value()
+    save(page)
+    assert {tag["Key"] for tag in stored(s3, bucket, "tags")["TagSet"]} == {"mine", "theirs"}
+
+
+@pytest.mark.full
+def test_quota_keeps_the_limits_of_others_and_names_an_excess(page: Page, server: Server, s3: Any, bucket: str) -> None:
+    s3.put_object(Bucket=bucket, Key="file", Body=bytes(200))
+    page.goto(f"settings?bucket={bucket}&section=quota")
+    server.admin("bucket", "quota", bucket, "--bytes", "900", "--objects", "7")
+    fill(page, {"Size": "100 B"})
+    press(page, "Review change")
+    agree(page, "“900” in the meantime")
+    for words in ("and 7 objects", "already holds 200"):
+        expect(review(page)).to_contain_text(words)
 
 
 @pytest.mark.full

@@ -1,11 +1,40 @@
 """The forms for the settings of the backup and of the alerts."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from threading import Thread
 
-from browsing import Browsers, check_page, follow, notice, press, refusal
+import pytest
+from browsing import Browsers, agree, check_page, follow, notice, press, refusal
 from playwright.sync_api import expect
 from servers import DevServer
+from waiting import wait_until
+
+
+class Receiver(BaseHTTPRequestHandler):
+    """Webhook that accepts one token."""
+
+    token = ""
+
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(200 if self.headers["Authorization"] == f"Bearer {self.token}" else 401)
+        self.send_header("Content-Length", "0")
+        self.end_headers()
+
+
+@pytest.fixture
+def webhook() -> Iterator[str]:
+    Receiver.token = "hush"
+    with ThreadingHTTPServer(("127.0.0.1", 0), Receiver) as receiver:
+        Thread(target=receiver.serve_forever).start()
+        yield f"http://127.0.0.1:{receiver.server_port}/topic"
+        receiver.shutdown()
+
+
+def stored(server: DevServer) -> dict[str, str]:
+    return {row["name"]: row["value"] for row in server.admin("config", "show")["settings"]}
 
 
 def test_backup_is_tested_and_saved_beside_a_pinned_setting(
@@ -43,10 +72,47 @@ def test_alerts_keep_only_valid_settings(start_server: Callable[..., DevServer],
     page.get_by_label("Name of the store").fill("office")
     page.get_by_label("Recipients").fill("ops@mail.invalid")
     press(page, "Save")
-    expect(refusal(page)).to_contain_text("smtp_url must be set")
+    expect(refusal(page)).to_contain_text("“Mail server” must be set")
 
     page.get_by_label("Recipients").fill("")
+    page.get_by_label("URL of the heartbeat").fill("nonsense")
     press(page, "Save")
-    assert [(row["name"], row["value"]) for row in server.admin("config", "show")["settings"]] == [
-        ("alerts.name", "office")
-    ]
+    expect(refusal(page)).to_contain_text("“URL of the heartbeat” must be")
+    page.get_by_label("URL of the heartbeat").fill("")
+    server.admin("config", "set", "alerts.severity=problem", "alerts.name=theirs")
+    press(page, "Save")
+    check_page(page)
+    server.admin("config", "set", "alerts.name=later")
+    agree(page, "“Name of the store” to “theirs”")
+    assert stored(server)["alerts.name"] == "later"
+    agree(page, "“later”")
+    assert stored(server) == {"alerts.name": "office", "alerts.severity": "problem"}
+
+
+@pytest.mark.full
+def test_webhook_keeps_its_name_and_shows_its_state(
+    start_server: Callable[..., DevServer], browsers: Browsers, webhook: str
+) -> None:
+    server = start_server(subcommand="serve")
+    page = browsers.open(server, server.root)
+    page.goto("alert-settings")
+    for _ in range(2):
+        page.get_by_label("Name of a new webhook").fill("chat")
+        page.get_by_label("URL of the new webhook").fill(webhook)
+        page.get_by_label("Format of the new webhook").select_option("ntfy")
+        page.get_by_label("Token of the new webhook").fill("hush")
+        press(page, "Save")
+    expect(refusal(page)).to_contain_text("The name chat is taken")
+    assert stored(server)["alerts.webhooks.chat.format"] == "ntfy"
+    wait_until(lambda: server.admin("alerts")["channels"][0]["delivered_ms"], "the trial is the last delivery")
+
+    Receiver.token = "other"
+    page.goto("alert-settings")
+    press(page, "Test")
+    expect(refusal(page)).to_contain_text("The test of webhook chat has failed")
+    state = page.get_by_role("region", name="State of the channels")
+    wait_until(lambda: page.goto("alert-settings") and "401" in state.inner_text(), "the failure is shown")
+    check_page(page)
+    page.get_by_label("Remove: Webhook chat").check()
+    press(page, "Save")
+    assert not any("webhooks" in name for name in stored(server))

@@ -41,6 +41,7 @@ struct AccessPage<'a> {
     list: Option<Result<AccessList<'a>, PageError>>,
     /// Grant that has just been made.
     given: Option<&'a Grant>,
+    missing_folder: Option<String>,
     editor: Editor<'a>,
 }
 
@@ -90,6 +91,7 @@ async fn page(context: &Context, review: Option<Review>) -> Result<Response, Pag
         is_public: context.bucket_rights(&bucket).await?.is_public(),
         list,
         given,
+        missing_folder: grants::missing_folder(context, given).await,
         editor: Editor::new(context, &POLICY, &stored, review).await,
     };
     let layout = Layout::bucket(&bucket, BucketTab::Access, text::access::title());

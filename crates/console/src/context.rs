@@ -17,6 +17,7 @@ pub(crate) use self::calls::URL_LIFETIME;
 use crate::error::sentence;
 use crate::link::Fields;
 use crate::notice::Notice;
+use crate::question::SEALED_FORM;
 use crate::route::Audience;
 use crate::session::Session;
 use crate::{BaseUrl, Command, Link, PageError, Pages, Route, Services, response, sign_in, text};
@@ -75,8 +76,14 @@ impl Context {
     }
 
     pub(crate) fn read_form(&mut self, body: &[u8]) -> Result<(), PageError> {
-        let form = str::from_utf8(body).map_err(|_| PageError::invalid(text::error::encoding()))?;
-        self.form = Fields::parse(form)?;
+        let parse = |body: &[u8]| match str::from_utf8(body) {
+            Ok(form) => Fields::parse(form),
+            Err(_) => Err(PageError::invalid(text::error::encoding())),
+        };
+        self.form = parse(body)?;
+        if self.is_signed_in() && self.is_checked(SEALED_FORM) {
+            self.form = parse(&self.open_form(self.field(SEALED_FORM))?)?;
+        }
         Ok(())
     }
 
@@ -134,6 +141,10 @@ impl Context {
 
     pub(crate) fn fields(&self, name: &str) -> Vec<&str> {
         self.form.all(name).collect()
+    }
+
+    pub(crate) fn all_fields(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.form.pairs()
     }
 
     pub(crate) fn is_checked(&self, name: &str) -> bool {

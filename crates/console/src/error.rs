@@ -3,13 +3,15 @@
 use std::fmt::{self, Display};
 use std::time::Duration;
 
-use cairn_admin_api::ChangeError;
+use cairn_admin_api::printable::in_words;
+use cairn_admin_api::{ChangeError, ErrorCode};
 use cairn_cluster_client::QueryError;
 use cairn_gateway::ApiError;
 use cairn_identity::IdentityError;
 use cairn_s3_client::{Cause, PresignError, Response};
 use http::StatusCode;
 
+use crate::question::Question;
 use crate::response::header_text;
 use crate::{Document, documents, text};
 
@@ -29,6 +31,17 @@ pub(crate) struct PageError {
     message: String,
     code: String,
     is_delete_marker: bool,
+    detail: Option<Box<Detail>>,
+}
+
+/// Content of an error besides its message.
+#[derive(Debug, Clone)]
+enum Detail {
+    /// Reason for a denial in the words of the API, which a page folds away.
+    Denial(String),
+    /// Consequences for which the admin API needs a yes.
+    Consequences(Vec<String>),
+    Question(Question),
 }
 
 impl PageError {
@@ -38,6 +51,7 @@ impl PageError {
             message: message.into(),
             code: String::new(),
             is_delete_marker: false,
+            detail: None,
         }
     }
 
@@ -131,15 +145,37 @@ impl PageError {
             .chain(details)
             .map(sentence)
             .collect();
-        Self {
+        let error = Self {
             code: error.Code,
             ..Self::new(status, sentences.join(" "))
+        };
+        if response.headers.contains_key("x-cairn-denied-by") {
+            error.into_plain_denial()
+        } else {
+            error
         }
     }
 
-    /// Converts an error of the admin API, which reports an unknown outcome with the status 504.
-    pub(crate) fn of_admin(status: StatusCode, reason: &str) -> Self {
-        Self::new(status, sentence(reason)).of_change(status == StatusCode::GATEWAY_TIMEOUT)
+    /// Converts an error of the admin API.
+    pub(crate) fn of_admin(code: ErrorCode, reason: &str) -> Self {
+        if code != ErrorCode::Unconfirmed {
+            let error = Self::new(code.status(), admin_sentence(reason));
+            return error.of_change(code == ErrorCode::Incomplete);
+        }
+        let lines: Vec<String> = reason.lines().map(admin_sentence).collect();
+        let error = Self::new(code.status(), lines.join(" "));
+        Self {
+            detail: Some(Box::new(Detail::Consequences(lines))),
+            ..error
+        }
+    }
+
+    pub(crate) fn of_question(question: Question) -> Self {
+        let error = Self::conflict(question.lines.join(" "));
+        Self {
+            detail: Some(Box::new(Detail::Question(question))),
+            ..error
+        }
     }
 
     /// Adds that the outcome is unknown, if the server failed during a change.
@@ -154,6 +190,48 @@ impl PageError {
     pub(crate) fn with_message(mut self, message: impl Into<String>) -> Self {
         self.message = message.into();
         self
+    }
+
+    /// Rewrites the message, or each line of a question.
+    pub(crate) fn reworded(mut self, reword: impl Fn(&str) -> String) -> Self {
+        self.message = reword(&self.message);
+        if let Some(Detail::Question(question)) = self.detail.as_deref_mut() {
+            for line in &mut question.lines {
+                *line = reword(line);
+            }
+        }
+        self
+    }
+
+    /// Replaces the text of a policy's denial, which is made of ARNs and actions, and keeps it as the reason.
+    pub(crate) fn into_plain_denial(mut self) -> Self {
+        let reason = std::mem::replace(&mut self.message, text::error::denied().to_owned());
+        if reason != self.message {
+            self.detail = Some(Box::new(Detail::Denial(reason)));
+        }
+        self
+    }
+
+    /// Returns the consequences for which the admin API needs a yes, or else the error itself.
+    pub(crate) fn into_consequences(self) -> Result<Vec<String>, Self> {
+        match self.detail.as_deref() {
+            Some(Detail::Consequences(lines)) => Ok(lines.clone()),
+            _ => Err(self),
+        }
+    }
+
+    pub(crate) fn denial_reason(&self) -> Option<&str> {
+        match self.detail.as_deref()? {
+            Detail::Denial(reason) => Some(reason),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn question(&self) -> Option<&Question> {
+        match self.detail.as_deref()? {
+            Detail::Question(question) => Some(question),
+            _ => None,
+        }
     }
 
     pub(crate) const fn status(&self) -> StatusCode {
@@ -196,7 +274,7 @@ impl From<ChangeError> for PageError {
         match error {
             ChangeError::Unavailable(cause) => Self::unavailable(cause),
             ChangeError::NeedsGateway => Self::unavailable(error.to_string()),
-            error => Self::of_admin(error.code().status(), &error.to_string()),
+            error => Self::of_admin(error.code(), &error.to_string()),
         }
     }
 }
@@ -264,4 +342,44 @@ pub(crate) fn sentence(message: &str) -> String {
         first.make_ascii_uppercase();
     }
     sentence
+}
+
+/// Turns a line of the admin API into a sentence of plain text. The backticks around its commands become quotes.
+pub(crate) fn admin_sentence(line: &str) -> String {
+    let sentence = sentence(&in_words(line));
+    if sentence.matches('`').count() % 2 == 1 {
+        return sentence;
+    }
+    let mut quotes = ['“', '”'].into_iter().cycle();
+    let quoted = sentence.chars().map(|letter| match letter {
+        '`' => quotes.next().unwrap_or(letter),
+        _ => letter,
+    });
+    quoted.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_of_the_admin_api_has_no_numbers_of_errors_and_no_backticks() {
+        let reason = "sending fails: Connection refused (os error 111): run `cairn admin alerts`";
+        assert_eq!(
+            PageError::of_admin(ErrorCode::Refused, reason).to_string(),
+            "Sending fails: connection refused: nothing listens at that address: run “cairn admin alerts”."
+        );
+    }
+
+    #[test]
+    fn only_the_code_makes_an_error_a_list_of_consequences() {
+        let lines = vec!["no backup is made".to_owned(), "two points go".to_owned()];
+        let error = PageError::from(ChangeError::Unconfirmed(lines));
+        assert_eq!(
+            error.into_consequences().unwrap(),
+            ["No backup is made.", "Two points go."]
+        );
+        let refusal = PageError::from(ChangeError::refused("no backup is made"));
+        assert!(refusal.into_consequences().is_err());
+    }
 }

@@ -46,6 +46,8 @@
 //!
 //! - `layout` renders the frame and the navigation around every page.
 //! - `link` builds relative links, and encodes queries and forms.
+//! - `edit` keeps a form from undoing the changes of others.
+//! - `question` asks for a yes, and then repeats the form.
 //! - `notice` carries the confirmation of a change to the next page.
 //! - `steps` drives the preview and the progress of a restore from the browser.
 //! - `time_field` reads and writes the times in forms.
@@ -71,6 +73,7 @@ mod config;
 mod context;
 mod cookie;
 mod document;
+mod edit;
 mod error;
 mod format;
 mod imports;
@@ -82,6 +85,7 @@ mod objects;
 mod pages;
 mod people;
 mod preview;
+mod question;
 mod response;
 mod rewind;
 mod route;

@@ -24,6 +24,7 @@ mod selection;
 
 pub(crate) use archive::{Archive, archive_slots};
 pub(crate) use item::Item;
+pub(crate) use listing::is_empty_folder;
 pub(crate) use location::Folder;
 pub(crate) use rights::Rights;
 

@@ -10,7 +10,7 @@ use crate::error::sentence;
 use crate::layout::{BucketTab, Layout};
 use crate::objects::Folder;
 use crate::steps::{self, name_within};
-use crate::{Context, Link, PageError, Response, Route, format, routes, text, time_field};
+use crate::{Context, Link, PageError, Response, Route, format, routes, text, time_field, usage};
 
 pub(crate) const ROUTES: &[Route] = routes![
     GET "rewind" SignedIn => show | show_failure,
@@ -33,6 +33,7 @@ struct RewindPage<'a> {
     /// Value of the field for the time, in UTC.
     time: String,
     run: Option<Run>,
+    quota_warning: Option<String>,
 }
 
 /// Shows the form, or starts the preview. They share no page, where an edit would seem to apply to the preview.
@@ -64,6 +65,13 @@ async fn render(context: &Context, run: Option<Run>) -> Result<Response, PageErr
     let folder = Folder::of(context)?;
     let layout = Layout::bucket(&folder.bucket, BucketTab::Objects, text::rewind::title());
     let time = time_field::shown(context);
+    let preview = run.as_ref().filter(|run| run.is_preview() && run.is_done);
+    let quota_warning = match preview.and_then(|run| run.request.position.as_ref()) {
+        Some(position) => {
+            usage::restore_warning(context, &folder.bucket, position.copied_bytes(), 0).await
+        }
+        None => None,
+    };
     layout
         .render(
             context,
@@ -72,6 +80,7 @@ async fn render(context: &Context, run: Option<Run>) -> Result<Response, PageErr
                 folder,
                 time,
                 run,
+                quota_warning,
             },
         )
         .await

@@ -143,7 +143,8 @@ async fn dispatch(
                     Ok(response)
                 }
                 _ => {
-                    context.failure = None;
+                    // Only the frame can show a question.
+                    context.failure.take_if(|error| error.question().is_none());
                     Err(error)
                 }
             }

@@ -14,7 +14,7 @@ use http::StatusCode;
 use serde_json::{Value, json};
 
 use crate::error::sentence;
-use crate::{Command, Context, PageError, people, text};
+use crate::{Command, Context, PageError, format, objects, people, text};
 
 /// Person for whom the list decides what may be seen and changed.
 struct SignedIn<'a> {
@@ -123,6 +123,14 @@ pub(crate) fn typed_location(
         folder.trim().trim_start_matches('/')
     };
     Ok(BucketFolder::new(bucket, folder)?)
+}
+
+/// Returns a hint if the folder of a new grant does not exist, because its name may be mistyped.
+pub(crate) async fn missing_folder(context: &Context, grant: Option<&Grant>) -> Option<String> {
+    let grant = grant.filter(|grant| !grant.folder.is_empty())?;
+    let bucket = BucketName::parse(&grant.bucket).ok()?;
+    let is_missing = objects::is_empty_folder(context, &bucket, &grant.folder).await;
+    is_missing.then(|| text::give::missing_folder(format::name(&grant.folder)))
 }
 
 pub(crate) fn typed_level(context: &Context) -> Level {

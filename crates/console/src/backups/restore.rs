@@ -4,13 +4,16 @@ use askama::Template;
 use cairn_admin_api::partial_restore::{
     Action, Change, Plan, Position, Restore, STEP_PATH, Step, StepRequest, Totals,
 };
+use cairn_types::name::BucketName;
+use http::StatusCode;
 
 use super::{BackupPath, browse};
 use crate::cluster::labels;
+use crate::error::admin_sentence;
 use crate::layout::{Layout, MenuItem};
 use crate::response::redirect;
 use crate::steps::{self, name_within};
-use crate::{Command, Context, Link, PageError, Response, format, text};
+use crate::{Command, Context, Link, PageError, Response, format, text, usage};
 
 type Run = steps::Run<StepRequest, Change>;
 
@@ -30,6 +33,8 @@ struct FormPage<'a> {
     source: BackupPath,
     options: Options,
     time_ms: u64,
+    /// Reason why the restore cannot start with these options.
+    refusal: Option<PageError>,
 }
 
 #[derive(Template)]
@@ -42,12 +47,13 @@ struct RunPage<'a> {
     position: &'a Position,
     /// Bytes of a copy that goes on after the step.
     pending_bytes: u64,
+    quota_warning: Option<String>,
 }
 
 /// Shows the form, or starts the preview.
 pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
     if context.optional("preview").is_none() {
-        return render_form(context).await;
+        return render_form(context, None).await;
     }
     start(context, true).await
 }
@@ -78,7 +84,7 @@ pub(super) async fn proceed(context: &Context) -> Result<Response, PageError> {
 pub(super) async fn show_failure(context: &Context) -> Result<Response, PageError> {
     match Run::submitted(context)? {
         Some(run) => render_run(context, &run, 0).await,
-        None => render_form(context).await,
+        None => render_form(context, None).await,
     }
 }
 
@@ -100,20 +106,42 @@ async fn start(context: &Context, is_dry_run: bool) -> Result<Response, PageErro
         restore,
         position: None,
     });
-    run.advance(context).await?;
-    render_run(context, &run, 0).await
+    match run.advance(context).await {
+        Ok(_) => render_run(context, &run, 0).await,
+        Err(error) if error.status() == StatusCode::CONFLICT => {
+            let refusal = new_readers(context, run.request).await.unwrap_or(error);
+            render_form(context, Some(refusal)).await
+        }
+        Err(error) => Err(error),
+    }
 }
 
-async fn render_form(context: &Context) -> Result<Response, PageError> {
+/// Words a refusal for the form, if a plan that allows new readers is accepted. The plan's notes name them.
+async fn new_readers(context: &Context, mut refused: StepRequest) -> Option<PageError> {
+    if refused.restore.allows_new_readers {
+        return None;
+    }
+    refused.restore.allows_new_readers = true;
+    refused.restore.is_dry_run = true;
+    let step: Step = context.admin(STEP_PATH, &refused).await.ok()?;
+    let notes = step.position.plan.notes.iter();
+    let notes: Vec<String> = notes.map(|note| admin_sentence(note)).collect();
+    let message = text::backup_restore::has_new_readers(notes.join(" "));
+    Some(PageError::conflict(message))
+}
+
+async fn render_form(context: &Context, refusal: Option<PageError>) -> Result<Response, PageError> {
     let source = BackupPath::of(context);
     let listing = browse::list(context, &source, "", 1).await?;
+    let status = refusal.as_ref().map_or(StatusCode::OK, PageError::status);
     let page = FormPage {
         context,
+        refusal,
         source: source.in_point(listing.point),
         options: Options::of(context),
         time_ms: listing.time_ms,
     };
-    layout().render(context, &page).await
+    layout().status(status).render(context, &page).await
 }
 
 async fn render_run(
@@ -123,7 +151,15 @@ async fn render_run(
 ) -> Result<Response, PageError> {
     let position = run.request.position.as_ref();
     let position = position.ok_or_else(|| PageError::invalid(text::steps::invalid_progress()))?;
+    let totals = position.totals;
+    let quota_warning = match BucketName::parse(&position.plan.to_bucket) {
+        Ok(bucket) if run.is_preview() && run.is_done => {
+            usage::restore_warning(context, &bucket, totals.restored_bytes, totals.created).await
+        }
+        _ => None,
+    };
     let page = RunPage {
+        quota_warning,
         context,
         // The changes use the point of the preview, even if a newer one is made meanwhile.
         source: BackupPath::of(context).in_point(position.plan.point),

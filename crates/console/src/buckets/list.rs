@@ -1,5 +1,6 @@
 //! The start page: the endpoint, and one page of buckets with their counters.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use askama::Template;
@@ -8,21 +9,32 @@ use cairn_s3::list_token;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::data::Counters;
 use cairn_types::time::Timestamp;
-use futures::future::join_all;
+use futures::{StreamExt, stream};
 
 use super::pins;
 use crate::access::own;
 use crate::clients::Clients;
 use crate::layout::{Layout, MenuItem};
 use crate::objects::{Folder, Rights};
-use crate::{Context, Link, PageError, Response, people, text};
+use crate::{Context, Link, PageError, Response, format, people, text};
 
 /// Buckets per page. Their details are queried concurrently.
 const PAGE_LEN: u32 = 50;
 /// Time after which a bucket is shown without its details, so that one data group cannot hold up the page.
 const DETAILS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of buckets that can be sorted, because each needs a query.
+const SORTED_MAX: u32 = 1000;
 /// Maximum number of buckets in a menu.
 const CHOICES_MAX: u32 = 200;
+
+/// Count by which buckets can be sorted, and its value of the parameter `sort`.
+type SortKey = (&'static str, fn(&Counters) -> u64);
+
+const SORT_KEYS: [SortKey; 3] = [
+    ("objects", |counters| counters.objects),
+    ("size", |counters| counters.bytes),
+    ("stored", Counters::stored_bytes),
+];
 
 /// Name for which the permission to create buckets is checked, besides the names in the person's policies.
 const SAMPLE_NAME: &str = "new-bucket";
@@ -32,6 +44,8 @@ const SAMPLE_NAME: &str = "new-bucket";
 struct BucketsPage<'a> {
     context: &'a Context,
     search: &'a str,
+    /// Parameter `sort` of the order of the rows; empty for the order by name.
+    sort: &'a str,
     pins: Vec<Folder>,
     rows: Vec<BucketRow>,
     next: Option<Link>,
@@ -67,26 +81,44 @@ struct Names {
 
 pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
     let search = context.query("search").trim().to_ascii_lowercase();
-    let names = names(context, &search, context.query("after"), PAGE_LEN).await?;
+    let sort = context.query("sort");
+    let mut key = SORT_KEYS.into_iter().find(|(name, _)| *name == sort);
+    let len = key.map_or(PAGE_LEN, |_| SORTED_MAX);
+    let names = names(context, &search, context.query("after"), len).await?;
     let warning = match &names {
         Some(names) => names.is_partial.then_some(text::buckets::partial()),
         None => Some(text::buckets::unlisted()),
     };
-    let names = names.unwrap_or_default();
+    let mut names = names.unwrap_or_default();
+    if names.is_truncated {
+        key = None;
+        names.entries.truncate(PAGE_LEN as usize);
+    }
     let first = names.entries.first().map(|(name, _)| name.as_str());
     let may_create = may_create(context, &search).await?;
     let clients = Clients::new(context, "ACCESS_KEY", "SECRET_KEY", first, may_create);
     let last = names.entries.last().filter(|_| names.is_truncated);
-    let next = last.map(|(name, _)| Link::to("").with("search", &search).with("after", name));
+    let mut next = last.map(|(name, _)| Link::to("").with("search", &search).with("after", name));
     let rows = names
         .entries
         .into_iter()
         .map(|(name, created)| row(context, name, created));
+    let mut rows: Vec<_> = stream::iter(rows.collect::<Vec<_>>())
+        .buffered(PAGE_LEN as usize)
+        .collect()
+        .await;
+    if let Some((_, count)) = key {
+        let skipped = context.query("skip").parse().unwrap_or(0);
+        let rest = keep_sorted_page(&mut rows, count, skipped);
+        let link = Link::to("").with("search", &search).with("sort", sort);
+        next = rest.map(|skip| link.with("skip", skip));
+    }
     let page = BucketsPage {
+        sort: key.map_or("", |(name, _)| name),
         context,
         search: &search,
         pins: pins::read(context),
-        rows: join_all(rows).await,
+        rows,
         next,
         clients,
         warning,
@@ -96,6 +128,33 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
     Layout::new(MenuItem::Buckets, text::buckets::title())
         .render(context, &page)
         .await
+}
+
+impl BucketsPage<'_> {
+    /// Returns the link that selects an order.
+    fn sorted_by(&self, sort: &str) -> Link {
+        Link::to("").with("search", self.search).with("sort", sort)
+    }
+
+    /// Whether the rows are in the order of their names, although another one was requested.
+    fn has_too_many(&self) -> bool {
+        let requested = self.context.query("sort");
+        self.sort.is_empty() && SORT_KEYS.iter().any(|(name, _)| *name == requested)
+    }
+}
+
+/// Puts the greatest counts first, and keeps one page after `skipped` rows. Returns the start of the next page.
+fn keep_sorted_page(
+    rows: &mut Vec<BucketRow>,
+    count: fn(&Counters) -> u64,
+    skipped: usize,
+) -> Option<usize> {
+    rows.sort_by_key(|row| Reverse(row.details.counters.as_ref().map(count)));
+    let end = skipped.saturating_add(PAGE_LEN as usize);
+    let next = (end < rows.len()).then_some(end);
+    rows.truncate(end);
+    rows.drain(..skipped.min(rows.len()));
+    next
 }
 
 /// Whether the person may create a bucket with some name.

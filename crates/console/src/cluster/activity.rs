@@ -1,11 +1,13 @@
 //! Activity page: the traffic of the last day, the busiest callers, and the newest slow requests, warnings and
 //! failed requests of all processes.
 
+use std::cmp::Reverse;
+
 use askama::Template;
 use cairn_admin::MissingProcess;
 use cairn_admin::activity::{self, Activity};
 use cairn_admin::requests::{self, GatewayRequest, KeptRequests, RequestSearch};
-use cairn_admin::top::{self, Busy, Top, Window};
+use cairn_admin::top::{self, Busy, Top, Usage, Window};
 use cairn_admin_api::units::Micros;
 use cairn_status::monitor::traffic::{INTERVAL_MS, Traffic, WINDOW_MS};
 
@@ -27,6 +29,23 @@ const STEPS_MAX: u64 = 48;
 /// Shortest time that a chart covers, in milliseconds.
 const SPAN_MIN_MS: u64 = 6 * INTERVAL_MS;
 
+/// Longest time for which gateways count the busiest callers.
+const LONG_WINDOW: Window = Window {
+    minutes: cairn_request_log::BUSIEST_WINDOW_MAX.as_secs() / 60,
+};
+
+/// Value of the parameter `sort`, heading, and the count that orders the rows.
+type Column = (&'static str, &'static str, fn(&Usage) -> u64);
+
+/// Columns of the busiest users, buckets and addresses.
+const COLUMNS: [Column; 5] = [
+    ("requests", words::request_rate(), |usage| usage.requests),
+    ("time", words::share_of_time(), |usage| usage.time_us),
+    ("received", words::received(), |usage| usage.received_bytes),
+    ("sent", words::sent(), |usage| usage.sent_bytes),
+    ("errors", words::errors(), |usage| usage.errors),
+];
+
 #[derive(Template)]
 #[template(path = "cluster/activity.html")]
 struct ActivityPage<'a> {
@@ -40,6 +59,10 @@ struct ActivityPage<'a> {
     charts: [Chart; 4],
     /// Name of the list that shows all its entries.
     expanded: &'a str,
+    /// Column by which the busiest are sorted; empty for their whole load.
+    sort: &'a str,
+    /// Whether the busiest are those of `LONG_WINDOW`.
+    is_long: bool,
 }
 
 /// Table of the busiest users, buckets or addresses.
@@ -56,13 +79,12 @@ struct BusiestTable {
 impl ActivityPage<'_> {
     fn busiest(&self) -> [BusiestTable; 3] {
         let top = self.top;
-        let rate = |bytes| words::per_second(format::size(top.per_second(bytes)));
         let row = |Busy { name, usage }: &Busy| {
             let values = [
                 top.request_rate(usage),
                 format!("{}%", top.time_percent(usage)),
-                rate(usage.received_bytes),
-                rate(usage.sent_bytes),
+                format::size(usage.received_bytes),
+                format::size(usage.sent_bytes),
                 format::count(usage.errors),
             ];
             (name.clone(), values)
@@ -73,10 +95,14 @@ impl ActivityPage<'_> {
             } else {
                 BUSIEST_LEN
             };
+            let mut sorted: Vec<&Busy> = entries.iter().collect();
+            if let Some((.., count)) = COLUMNS.iter().find(|column| column.0 == self.sort) {
+                sorted.sort_by_key(|busy| Reverse(count(&busy.usage)));
+            }
             BusiestTable {
                 list,
                 title,
-                rows: entries.iter().take(len).map(row).collect(),
+                rows: sorted.into_iter().take(len).map(row).collect(),
                 count: entries.len(),
             }
         };
@@ -85,6 +111,31 @@ impl ActivityPage<'_> {
             table("buckets", words::bucket(), &top.busiest.buckets),
             table("addresses", words::address(), &top.busiest.addresses),
         ]
+    }
+
+    /// Returns the heading of each column of the busiest, the link that sorts by it, and whether it is selected.
+    fn columns(&self) -> [(&'static str, String, bool); 5] {
+        COLUMNS.map(|(sort, heading, _)| {
+            let link = link(self.expanded, sort, self.is_long);
+            (heading, format!("{link}#busiest"), sort == self.sort)
+        })
+    }
+
+    fn expanding(&self, list: &str) -> Link {
+        link(list, self.sort, self.is_long)
+    }
+
+    /// Returns the link to the other window of the busiest, and its label.
+    fn other_window(&self) -> (Link, String) {
+        let label = words::window(window(!self.is_long).minutes);
+        (link(self.expanded, self.sort, !self.is_long), label)
+    }
+
+    /// Returns the number of counted client errors that their list lacks.
+    fn unlisted_client_errors(&self) -> u64 {
+        let listed = self.activity.client_errors.iter();
+        let of_s3 = listed.filter(|failure| failure.entry.api == "s3").count();
+        self.total.client_errors.saturating_sub(of_s3 as u64)
     }
 
     fn summary(&self) -> [(&'static str, String); 6] {
@@ -112,9 +163,11 @@ impl ActivityPage<'_> {
 
 pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
     let search = RequestSearch::default();
+    let is_long = context.optional("long").is_some();
+    let window = window(is_long);
     let (activity, top, kept) = futures::try_join!(
         context.admin_get::<Activity>(activity::PATH),
-        context.admin::<Top>(top::PATH, &Window::DEFAULT),
+        context.admin::<Top>(top::PATH, &window),
         context.admin::<KeptRequests>(requests::PATH, &search),
     )?;
     let activity = &activity;
@@ -132,10 +185,26 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         total: activity.total(..),
         charts: charts(activity, context.now().as_millis()),
         expanded: context.query("all"),
+        sort: context.query("sort"),
+        is_long,
     };
     Layout::new(MenuItem::Activity, words::title())
         .render(context, &page)
         .await
+}
+
+const fn window(is_long: bool) -> Window {
+    if is_long {
+        LONG_WINDOW
+    } else {
+        Window::DEFAULT
+    }
+}
+
+fn link(expanded: &str, sort: &str, is_long: bool) -> Link {
+    let link = Link::to("activity").with("all", expanded);
+    link.with("sort", sort)
+        .with_optional("long", is_long.then_some("on"))
 }
 
 fn charts(activity: &Activity, now_ms: u64) -> [Chart; 4] {

@@ -3,17 +3,19 @@
 use askama::Template;
 use cairn_admin::repair::{self, RepairRequest, RepairStatus};
 use serde::Deserialize;
+use serde_json::{Value, json};
 
 use super::action::{Action, Change};
 use super::labels;
 use crate::layout::{Layout, MenuItem};
-use crate::{Context, Link, PageError, Response, format, text};
+use crate::{Context, Link, PageError, Response, edit, format, text};
 
 #[derive(Template)]
 #[template(path = "cluster/change.html")]
 struct ChangePage<'a> {
     context: &'a Context,
     change: Change<'a>,
+    base: String,
     back: Link,
     /// Result of the dry run.
     checked: Option<String>,
@@ -29,20 +31,29 @@ struct ChangeReport {
 
 pub(super) async fn form(context: &Context) -> Result<Response, PageError> {
     let change = requested(context)?;
-    let mut value = change.value.to_owned();
-    if change.action == Action::ThrottleRepair && context.error().is_none() {
-        let repair: RepairStatus = context
-            .admin(repair::PATH, &RepairRequest::default())
-            .await?;
-        value = repair.share_percent.to_string();
+    if change.action != Action::ThrottleRepair || context.is_post() {
+        return render(context, change, None).await;
     }
-    let value = value.as_str();
+    let value = &repair_share(context).await?;
     render(context, Change { value, ..change }, None).await
+}
+
+async fn repair_share(context: &Context) -> Result<String, PageError> {
+    let request = RepairRequest::default();
+    let repair: RepairStatus = context.admin(repair::PATH, &request).await?;
+    Ok(repair.share_percent.to_string())
 }
 
 pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
     let change = requested(context)?;
     let (path, body) = change.call()?;
+    if change.action == Action::ThrottleRepair {
+        let typed = document(&change, change.value);
+        let present = document(&change, &repair_share(context).await?);
+        if edit::apply(context, &typed, &present)? != typed {
+            return Ok(context.done(&origin(change.action).1, text::edit::kept(), None));
+        }
+    }
     let ChangeReport { done, warnings } = context.admin(path, &body).await?;
     let result = if change.action.has_target() {
         let lines = std::iter::once(&done).chain(&warnings);
@@ -58,6 +69,11 @@ pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
     }
     let (_, back) = origin(change.action);
     Ok(context.done(&back, result, change.command()))
+}
+
+/// Returns the value of a form's field as a document for `edit`.
+fn document(change: &Change<'_>, value: &str) -> Value {
+    json!({change.action.field().unwrap_or_default(): value})
 }
 
 fn requested(context: &Context) -> Result<Change<'_>, PageError> {
@@ -94,6 +110,7 @@ async fn render(
     let layout = Layout::new(item, change.action.label());
     let page = ChangePage {
         context,
+        base: edit::base_of(context, context.route(), &document(&change, change.value)),
         change,
         back,
         checked,

@@ -101,6 +101,22 @@ impl Context {
         serde_json::from_str(&reply).map_err(PageError::internal)
     }
 
+    /// Like `admin`, but turns the consequences that the API lists into a question. `body` gets the yes. Also returns
+    /// whether the change has needed one.
+    pub(crate) async fn admin_with_yes<T: DeserializeOwned, Body: Serialize>(
+        &self,
+        path: &str,
+        body: impl Fn(bool) -> Body,
+    ) -> Result<(T, bool), PageError> {
+        let consequences = match self.admin(path, &body(false)).await {
+            Ok(reply) => return Ok((reply, false)),
+            Err(error) => error.into_consequences()?,
+        };
+        // The consequences may name ages or counts, which differ at each attempt.
+        self.require_yes(&serde_json::json!([path, body(false)]), consequences)?;
+        Ok((self.admin(path, &body(true)).await?, true))
+    }
+
     /// Calls an action of IAM or SNS. Returns the element with its result, which is empty if there is none.
     pub(crate) async fn call_action(
         &self,
@@ -113,8 +129,13 @@ impl Context {
         let is_read = ["Get", "List", "Simulate"]
             .iter()
             .any(|verb| action.starts_with(verb));
-        let response =
-            response.map_err(|error| PageError::of_cause(error.cause).of_change(!is_read))?;
+        let response = response.map_err(|error| {
+            let error = PageError::of_cause(error.cause).of_change(!is_read);
+            match error.code() {
+                "AccessDenied" | "AuthorizationError" => error.into_plain_denial(),
+                _ => error,
+            }
+        })?;
         action_result(action, &response)
     }
 
@@ -155,7 +176,7 @@ impl Context {
             caller,
         };
         let reply = Box::pin(self.services().admin.call(call)).await;
-        reply.map_err(|error| PageError::of_admin(error.code.status(), &error.text))
+        reply.map_err(|error| PageError::of_admin(error.code, &error.text))
     }
 }
 

@@ -6,13 +6,13 @@ use askama::Template;
 use cairn_s3_client::{Condition, Head, USER_METADATA_PREFIX, is_metadata};
 use http::{HeaderName, HeaderValue};
 use serde_json::{Map, Value, json};
-use sha2::{Digest, Sha256};
 
 use super::head::{Facts, Pairs};
 use super::location::Object;
 use super::restore::Rewrite;
 use super::rights::Rights;
-use crate::{Context, PageError, Response, format, text};
+use crate::settings::json::plain;
+use crate::{Context, PageError, Response, edit, format, text};
 
 /// Empty rows at the end of a form.
 const SPARE_ROWS: usize = 2;
@@ -87,6 +87,10 @@ pub(super) async fn save_tags(context: &Context) -> Result<Response, PageError> 
         .await?
         .ok_or_else(PageError::denied)?;
     let pairs = submitted(context, &stored)?;
+    let pairs: Vec<_> = pairs
+        .iter()
+        .map(|(key, value)| (key.as_str(), value.as_str()))
+        .collect();
     context.s3(object.address().put_tags(&pairs)).await?;
     let set: Vec<_> = pairs
         .iter()
@@ -106,7 +110,7 @@ pub(super) async fn save_metadata(context: &Context) -> Result<Response, PageErr
     let mut command = copy.command.option("--metadata-directive", "REPLACE");
     let mut metadata = BTreeMap::new();
     let mut user_defined = Map::new();
-    for (name, value) in submitted(context, &head.decoded_metadata())? {
+    for (name, value) in &submitted(context, &head.decoded_metadata())? {
         let header = header_name(name);
         if header.parse::<HeaderName>().is_err()
             || HeaderValue::from_bytes(value.as_bytes()).is_err()
@@ -116,11 +120,11 @@ pub(super) async fn save_metadata(context: &Context) -> Result<Response, PageErr
             )));
         }
         if let Some(name) = header.strip_prefix(USER_METADATA_PREFIX) {
-            user_defined.insert(name.to_owned(), value.into());
+            user_defined.insert(name.to_owned(), value.as_str().into());
         } else {
             command = command.option(&format!("--{}", header.trim_start_matches("x-amz-")), value);
         }
-        if metadata.insert(header, value.to_owned()).is_some() {
+        if metadata.insert(header, value.clone()).is_some() {
             return Err(PageError::invalid(text::attributes::repeated(name)));
         }
     }
@@ -137,6 +141,10 @@ pub(super) async fn save_metadata(context: &Context) -> Result<Response, PageErr
 }
 
 impl Editor<'_> {
+    fn base(&self) -> String {
+        edit::base_of(self.context, self.route, &document(&self.stored))
+    }
+
     /// Returns the rows of the form: the typed ones after an error, otherwise the stored ones.
     fn rows(&self) -> Vec<(&str, &str)> {
         let mut rows: Vec<_> = if self.context.error_of(self.route).is_some() {
@@ -152,22 +160,25 @@ impl Editor<'_> {
     }
 }
 
-/// Returns the rows of the submitted form, unless `stored` has changed since the form was shown.
-fn submitted<'a>(
-    context: &'a Context,
-    stored: &Pairs,
-) -> Result<Vec<(&'a str, &'a str)>, PageError> {
-    if context.field("fingerprint") != fingerprint(stored) {
-        return Err(PageError::conflict(text::attributes::changed()));
+/// Returns `stored` with the changes of the submitted form.
+fn submitted(context: &Context, stored: &Pairs) -> Result<Pairs, PageError> {
+    let mut rows = Map::new();
+    for (name, value) in typed(context) {
+        if rows.len() == ROWS_MAX {
+            return Err(PageError::invalid(text::attributes::too_many()));
+        }
+        if name.trim().is_empty() {
+            return Err(PageError::invalid(text::attributes::nameless()));
+        }
+        if rows.insert(name.to_owned(), value.into()).is_some() {
+            return Err(PageError::invalid(text::attributes::repeated(name)));
+        }
     }
-    let rows: Vec<_> = typed(context).collect();
-    if rows.len() > ROWS_MAX {
-        return Err(PageError::invalid(text::attributes::too_many()));
-    }
-    if rows.iter().any(|(name, _)| name.trim().is_empty()) {
-        return Err(PageError::invalid(text::attributes::nameless()));
-    }
-    Ok(rows)
+    let wanted = edit::apply(context, &Value::Object(rows), &document(stored))?;
+    let pairs = wanted.as_object().into_iter().flatten();
+    Ok(pairs
+        .map(|(name, value)| (name.clone(), plain(value)))
+        .collect())
 }
 
 fn typed(context: &Context) -> impl Iterator<Item = (&str, &str)> {
@@ -178,8 +189,8 @@ fn typed(context: &Context) -> impl Iterator<Item = (&str, &str)> {
     rows.filter(|row| *row != ("", ""))
 }
 
-fn fingerprint(pairs: &Pairs) -> String {
-    hex::encode(Sha256::digest(json!(pairs).to_string()))
+fn document(pairs: &Pairs) -> Value {
+    pairs.iter().cloned().collect()
 }
 
 /// Returns the header for a typed name. All but the stored standard headers become user-defined metadata, so that

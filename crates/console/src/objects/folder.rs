@@ -61,6 +61,16 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         }
         Err(error) => return Err(error),
     };
+    let may_upload = rights.may_upload(&folder.prefix).await?;
+    // A person who can use only one folder further down has nothing to do here.
+    if let [only] = open_prefixes.as_slice()
+        && let Some(below) = only.strip_prefix(context.query("prefix"))
+        && !(below.is_empty() || may_upload || context.is_post())
+    {
+        let page = Link::to("objects").with("bucket", &folder.bucket);
+        let page = page.with("prefix", only);
+        return Ok(redirect(page.with("search", search_text(context))));
+    }
     let page = FolderPage {
         context,
         folder,
@@ -69,7 +79,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         next,
         report,
         open_prefixes,
-        may_upload: rights.may_upload(&folder.prefix).await?,
+        may_upload,
     };
     layout.render(context, &page).await
 }

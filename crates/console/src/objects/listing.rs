@@ -119,6 +119,18 @@ pub(super) async fn first(
     }
 }
 
+/// Whether a listing shows that no name begins with `prefix`. `false` if the listing fails.
+pub(crate) async fn is_empty_folder(context: &Context, bucket: &BucketName, prefix: &str) -> bool {
+    let listed = page(
+        context,
+        &one_level(bucket, prefix, false),
+        &Cursor::default(),
+        1,
+    )
+    .await;
+    listed.is_ok_and(|page| page.entries.is_empty() && page.next.is_none())
+}
+
 /// Returns up to `len` versions and delete markers of one key. `len` must be less than `ENTRIES_MAX`.
 pub(super) async fn versions(
     context: &Context,

@@ -4,11 +4,11 @@ use askama::Template;
 use cairn_s3::date::{format_iso8601, parse_iso8601};
 use cairn_s3_client::{Head, Retention};
 use cairn_types::time::Timestamp;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::location::Object;
 use super::rights::Rights;
-use crate::{Context, PageError, Response, text};
+use crate::{Context, PageError, Response, edit, text};
 
 pub(super) const BYPASS_ACTION: &str = "s3:BypassGovernanceRetention";
 pub(super) const BYPASS_FLAG: &str = "--bypass-governance-retention";
@@ -25,6 +25,8 @@ pub(super) struct LockCard<'a> {
     mode: String,
     until: Option<Timestamp>,
     is_held: bool,
+    /// Field `base` of the form for the retention.
+    base: String,
 }
 
 impl<'a> LockCard<'a> {
@@ -47,6 +49,7 @@ impl<'a> LockCard<'a> {
                 .to_owned(),
             until,
             is_held: head.has_legal_hold(),
+            base: edit::base_of(context, "retention", &stored_retention(head)),
         })
         .filter(|card| card.may("s3:GetObjectRetention") && card.may("s3:GetObjectLegalHold"))
     }
@@ -86,6 +89,11 @@ pub(super) async fn save_retention(context: &Context) -> Result<Response, PageEr
         argument = json!({ "Mode": mode, "RetainUntilDate": until });
         notice = text::retention::retention_saved();
     }
+    let typed = retention_document(retention.as_ref().map(|_| (mode, until.as_str())));
+    let present = stored_retention(&version.head(context).await?);
+    if edit::apply(context, &typed, &present)? != typed {
+        return Ok(context.done(&object.page(), text::edit::kept(), None));
+    }
     let bypasses = context.is_checked("bypass");
     let request = version
         .address()
@@ -99,6 +107,17 @@ pub(super) async fn save_retention(context: &Context) -> Result<Response, PageEr
     }
     context.s3(request).await?;
     Ok(context.done(&object.page(), notice, command))
+}
+
+fn stored_retention(head: &Head) -> Value {
+    let until = head.retained_until().map(format_iso8601);
+    retention_document(head.retention_mode().zip(until.as_deref()))
+}
+
+/// Returns mode and last day as one value, because neither can be changed without regard to the other.
+fn retention_document(retention: Option<(&str, &str)>) -> Value {
+    let words = retention.map(|(mode, until)| format!("{} {until:.10}", mode.to_lowercase()));
+    json!({text::retention::name(): words.unwrap_or_else(|| text::retention::no_retention().to_owned())})
 }
 
 pub(super) async fn save_legal_hold(context: &Context) -> Result<Response, PageError> {

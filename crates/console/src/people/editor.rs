@@ -12,7 +12,7 @@ use super::results::{InlinePolicy, Record};
 use crate::access::meaning::Meaning;
 use crate::layout::{Layout, MenuItem};
 use crate::settings::difference::Difference;
-use crate::{Context, Document, Link, PageError, Response, link, settings, text};
+use crate::{Context, Document, Link, PageError, Response, edit, link, settings, text};
 
 /// Document that the query selects.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -38,6 +38,8 @@ struct Editor<'a> {
     draft: String,
     /// Whether the draft is shown with its meaning and a button that saves it.
     is_review: bool,
+    /// Whether somebody else has changed the document since the person began. The draft then has both changes.
+    is_overtaken: bool,
     may_save: bool,
     details: Details,
 }
@@ -55,7 +57,14 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
 pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
     let mut editor = Editor::load(context).await?;
     editor.validate().await?;
-    if !context.is_checked("save") {
+    let present = settings::store::parse(&editor.stored)?;
+    if edit::shown(context)? != present {
+        let typed = settings::store::parse(&editor.draft)?;
+        editor.draft = settings::json::pretty(&edit::apply(context, &typed, &present)?);
+        editor.is_overtaken = true;
+        editor.validate().await?;
+    }
+    if editor.is_overtaken || !context.is_checked("save") {
         editor.is_review = true;
         return editor.respond().await;
     }
@@ -111,6 +120,7 @@ impl<'a> Editor<'a> {
             stored,
             draft,
             is_review: false,
+            is_overtaken: false,
             may_save,
             details,
         })
@@ -129,9 +139,6 @@ impl<'a> Editor<'a> {
         } = *self;
         if !self.may_save {
             return Err(PageError::denied());
-        }
-        if context.field("base") != self.stored {
-            return Err(PageError::conflict(text::policy_editor::changed_meanwhile()));
         }
         if self.saving_call().needs_minio(context).await {
             let translated = cairn_minio::dialect::translate(&self.draft);
@@ -197,6 +204,15 @@ impl<'a> Editor<'a> {
             }
         };
         call.with("PolicyDocument", &document)
+    }
+
+    /// Returns the field `base`: the document from which the draft is derived.
+    fn base(&self) -> &str {
+        if self.is_review {
+            &self.stored
+        } else {
+            self.context.typed("policy", "base", &self.stored)
+        }
     }
 
     fn document(&self) -> String {

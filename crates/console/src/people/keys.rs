@@ -85,6 +85,7 @@ struct SecretPage<'a> {
     console: String,
     /// Whether the card is for another person, but its addresses work only on this machine.
     is_local: bool,
+    missing_folder: Option<String>,
     clients: Clients,
 }
 
@@ -216,6 +217,7 @@ impl<'a> Secret<'a> {
             secret: &self,
             title: &title,
             console: context.absolute(&link),
+            missing_folder: crate::access::grants::missing_folder(context, grant).await,
             is_local: grant.is_some()
                 && LOOPBACK.iter().any(|host| context.s3_url().contains(host)),
             clients: Clients::new(

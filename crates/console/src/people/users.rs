@@ -6,7 +6,7 @@ use cairn_identity::{DEFAULT_ACCOUNT, Directory};
 use serde_json::{Value, json};
 
 use super::kind::{Entity, Kind};
-use crate::{Command, Context, PageError, Response, format, text};
+use crate::{Command, Context, PageError, Response, edit, format, text};
 
 /// Whether the person manages this kind through the admin API.
 pub(super) fn is_administered(context: &Context, kind: Kind) -> bool {
@@ -61,19 +61,46 @@ pub(super) fn kind_text(user: &User) -> String {
     }
 }
 
+/// Returns the field `base` of the form that edits a user.
+pub(super) fn base(context: &Context, user: &User) -> String {
+    edit::base_of(
+        context,
+        "edit-user",
+        &details(&user.display_name, &user.email),
+    )
+}
+
+fn details(display_name: &str, email: &str) -> Value {
+    json!({text::people::display_name(): display_name, text::people::email(): email})
+}
+
 pub(super) async fn edit(context: &Context) -> Result<Response, PageError> {
     let name = context.query("name");
-    let display_name = context.field("display_name").trim();
-    let email = context.field("email").trim();
-    let body = json!({"id": name, "display_name": display_name, "email": email});
-    change(context, EDIT_USER, body).await?;
-    let command = Command::admin("user set")
-        .option("--display-name", display_name)
-        .option("--email", email);
+    let user = find(context, name).await?;
+    let present = details(&user.display_name, &user.email);
+    let [display_name, email] = ["display_name", "email"].map(|field| context.field(field).trim());
+    let wanted = edit::apply(context, &details(display_name, email), &present)?;
+    let changed = |label: &str| {
+        let value = wanted.get(label);
+        value.filter(|_| value != present.get(label))?.as_str()
+    };
+    let display_name = changed(text::people::display_name());
+    let email = changed(text::people::email());
+    let mut command = None;
+    for (option, value) in [("--display-name", display_name), ("--email", email)] {
+        if let Some(value) = value {
+            let start = command.unwrap_or_else(|| Command::admin("user set"));
+            command = Some(start.option(option, value));
+        }
+    }
+    if command.is_some() {
+        let body = json!({"id": name, "display_name": display_name, "email": email});
+        change(context, EDIT_USER, body).await?;
+    }
     Ok(context.done(
         &Kind::User.named(name).page(),
         text::people::saved(name),
-        with_name(command, name),
+        command.map(|command| with_name(command, name)),
     ))
 }
 

@@ -7,7 +7,7 @@ use super::form::{FIELD_VALUES_MAX, FilledField, Input};
 use super::json;
 use super::sections::{NEW_RULE, Section, Sentence, events};
 use super::store::Stored;
-use crate::{Context, Link, text};
+use crate::{Context, Link, edit, text};
 
 #[derive(Template)]
 #[template(path = "settings/editor.html")]
@@ -15,7 +15,7 @@ pub(crate) struct Editor<'a> {
     context: &'a Context,
     section: &'static Section,
     link: Link,
-    /// Fingerprint of the stored document.
+    /// Field `base` of the forms that show the stored document.
     base: String,
     may_change: bool,
     sentences: Vec<Sentence>,
@@ -39,8 +39,13 @@ impl<'a> Editor<'a> {
     ) -> Self {
         let may_change = section.store.may_change(context, &stored.bucket).await;
         let step = context.field("step");
+        // The number of a rule refers to the document that its form showed.
+        let shown = edit::shown(context).ok().filter(|_| step == "form");
         let rule = section
-            .rule(&stored.document, context.query("rule"))
+            .rule(
+                shown.as_ref().unwrap_or(&stored.document),
+                context.query("rule"),
+            )
             .filter(|_| may_change);
         let mut rows = rule.map_or_default(|(_, rule)| section.form.fill(rule));
         if step == "form" {
@@ -71,7 +76,7 @@ impl<'a> Editor<'a> {
             context,
             section,
             link: section.link(&stored.bucket),
-            base: stored.fingerprint(),
+            base: edit::base(&stored.document),
             may_change,
             sentences,
             offers_rules: has_rules && may_change && may_remove,
@@ -84,6 +89,20 @@ impl<'a> Editor<'a> {
             },
             is_document_typed,
             review,
+        }
+    }
+
+    /// Returns the field `base` of a form. One that shows typed values again keeps the base that they were typed on.
+    fn base_of(&self, step: &str) -> &str {
+        let is_typed = match step {
+            "form" => self.context.field("step") == step,
+            "document" => self.is_document_typed,
+            _ => false,
+        };
+        if is_typed {
+            self.context.field("base")
+        } else {
+            &self.base
         }
     }
 

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::store::Stored;
-use crate::{Command, Context, PageError, minio, text};
+use crate::{Command, Context, PageError, minio, text, usage};
 
 const SET_MINIO_QUOTA: &str = "set-bucket-quota";
 
@@ -42,6 +42,14 @@ pub(super) async fn may_change(context: &Context) -> bool {
 
 pub(super) fn check(typed: &Value) -> Result<Value, PageError> {
     parse(typed).map(document)
+}
+
+/// Returns a warning if the bucket holds more than a proposed quota allows.
+pub(super) async fn excess(context: &Context, stored: &Stored, proposed: &Value) -> Option<String> {
+    let quota = parse(proposed).ok()?;
+    let counters = usage::counters(context, &stored.bucket).await?;
+    let excess = usage::excess(quota, counters.stored_bytes(), counters.objects)?;
+    Some(text::quota::exceeded(excess))
 }
 
 /// Sends only the limits that differ from `stored`, so that concurrent changes of the others stay.

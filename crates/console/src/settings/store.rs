@@ -10,7 +10,6 @@ use cairn_types::id::Epoch;
 use cairn_types::name::BucketName;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 use super::{quota, xml_mapping};
 use crate::access::policy;
@@ -58,11 +57,6 @@ impl Stored {
     pub(crate) fn after_own_changes(mut self, count: u64) -> Self {
         self.epoch = Epoch::new(self.epoch.get().saturating_add(count));
         self
-    }
-
-    /// Returns a hash by which a later request detects that the document has changed.
-    pub(super) fn fingerprint(&self) -> String {
-        hex::encode(Sha256::digest(self.document.to_string()))
     }
 }
 
@@ -236,7 +230,7 @@ impl Subresource {
 }
 
 /// Parses a typed document. An empty one is `null`.
-pub(super) fn parse(typed: &str) -> Result<Value, PageError> {
+pub(crate) fn parse(typed: &str) -> Result<Value, PageError> {
     if typed.trim().is_empty() {
         return Ok(Value::Null);
     }

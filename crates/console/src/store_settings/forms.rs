@@ -1,5 +1,6 @@
 //! Settings that the forms offer, with their labels. Those that name a file on the server are left to the command.
 
+use cairn_config::alerts::WebhookFormat;
 use cairn_config::store_wide::Area;
 
 use crate::layout::MenuItem;
@@ -7,6 +8,16 @@ use crate::text::store_settings as words;
 
 /// Name, label and hint of a setting.
 pub(super) type Field = (&'static str, &'static str, &'static str);
+
+/// Formats of a webhook, with their labels.
+pub(super) const FORMATS: &[(&str, &str)] = &[
+    ("", words::format_of_url()),
+    (WebhookFormat::Slack.name(), words::slack()),
+    (WebhookFormat::Discord.name(), "Discord"),
+    (WebhookFormat::Ntfy.name(), "ntfy"),
+    (WebhookFormat::Alertmanager.name(), "Alertmanager"),
+    (WebhookFormat::Json.name(), "JSON"),
+];
 
 /// Form for one area of the settings.
 pub(super) struct Form {

@@ -177,12 +177,18 @@ fn describe(document: &Value) -> Sentence {
     let days = rule.AbortIncompleteMultipartUpload.DaysAfterInitiation;
     actions.extend(days.map(|days| text::lifecycle::aborts(text::lifecycle::after(days))));
     let words = text::lifecycle::rule(scope_of(document), all_of(actions));
-    let sentence = Sentence::new(words).named(rule.ID);
+    let name = Some(rule.ID).filter(|id| !is_generated(id));
+    let sentence = Sentence::new(words).named(name.unwrap_or_default());
     if rule.Status == "Disabled" {
         sentence.marked(text::lifecycle::disabled(), "")
     } else {
         sentence
     }
+}
+
+/// Whether an id has the form of those that the gateway gives to rules without a name.
+fn is_generated(id: &str) -> bool {
+    id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 fn scope_of(rule: &Value) -> String {

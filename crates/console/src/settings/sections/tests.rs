@@ -77,3 +77,10 @@ fn doubtful_prefix_draws_a_warning_only_in_a_new_rule() {
     assert_eq!(warnings.len(), 1);
     assert!(warnings[0].contains("old/*"), "{warnings:?}");
 }
+
+#[test]
+fn generated_id_is_not_shown_as_the_name_of_a_rule() {
+    let name = |id: &str| (lifecycle::SECTION.describe)(&json!({"ID": id})).name;
+    assert_eq!(name(&"0a".repeat(16)), "");
+    assert_eq!(name("decade"), "decade");
+}
