@@ -6,9 +6,9 @@
 //! can take over even without a majority. A message is sent at least once: it is repeated only if its sender ends
 //! before it has recorded the delivery, or if each side of a split network has a sender.
 //!
-//! A restored or copied store that is quiet sends nothing, because it has the channels of its original. A store that
-//! has become quiet by itself goes on with its messages. No quiet store sends the heartbeat, which could hide the end
-//! of the real one.
+//! A restored or copied store has the channels of its original, so it sends nothing while it is quiet and no client has
+//! written to it. Every other store sends its messages, also one that cannot find out its history. No quiet store sends
+//! the heartbeat, which could hide the end of the real one.
 //!
 //! | module | subject |
 //! |---|---|
@@ -112,7 +112,7 @@ impl Alerter {
             channels,
             published: Mutex::default(),
             test_results,
-            was_muted: AtomicBool::new(true),
+            was_muted: AtomicBool::new(false),
         });
         let sender = Sender::new(Arc::clone(&alerter), directory);
         sender.publish();
@@ -157,10 +157,10 @@ impl Alerter {
         layout.controls().is_quiet
     }
 
-    /// Whether the store sends no messages, because it is quiet and may be a trial.
+    /// Whether the store sends no messages, because it is quiet and an unused trial.
     async fn is_muted(&self) -> bool {
         let is_muted = if self.is_quiet() {
-            may_be_trial(&self.monitor.inspector.meta).await
+            is_unused_trial(&self.monitor.inspector.meta).await
         } else {
             Some(false)
         };
@@ -182,7 +182,7 @@ impl Alerter {
         }
         if self.is_muted().await {
             return Err(ChangeError::refused(
-                "a restored or copied store sends no alerts while it is quiet: if this is the real one, run `cairn recover --real`",
+                "a restored or copied store sends no alerts while it is quiet and takes no writes: if this is the real one, run `cairn recover --real`",
             ));
         }
         self.secret_files
@@ -218,11 +218,13 @@ impl Alerter {
     }
 }
 
-/// Returns whether the store is a restored or copied one that nobody has promoted; `None` if the metadata does not reply.
-pub async fn may_be_trial(meta: &MetaClient) -> Option<bool> {
+/// Returns whether the store is a restored or copied one that nobody has promoted or written to; `None` if the metadata
+/// does not reply.
+pub async fn is_unused_trial(meta: &MetaClient) -> Option<bool> {
     let records = WorkRecords::new(meta.clone());
     let history = tokio::time::timeout(STATUS_TIMEOUT, History::load(&records)).await;
-    Some(history.ok()?.ok()?.may_be_trial())
+    let history = history.ok()?.ok()?;
+    Some(history.may_be_trial() && !history.has_quiet_writes)
 }
 
 /// Returns the alerts that were announced and have not ended, problems and causes first.

@@ -3,7 +3,7 @@
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::{AlertsStatus, Finding, FindingKind};
 use cairn_cluster_client::meta::HostedKind;
-use cairn_status::alerts::{AlertsCall, TestResult, may_be_trial, open_alerts};
+use cairn_status::alerts::{AlertsCall, TestResult, is_unused_trial, open_alerts};
 use serde::{Deserialize, Serialize};
 
 pub use cairn_alerts::{Alert, Severity};
@@ -46,7 +46,7 @@ pub(crate) async fn show(admin: &Admin) -> Result<AlertsReport, ChangeError> {
     let is_quiet = manager.topology.current().controls().is_quiet;
     Ok(AlertsReport {
         open: open_alerts(&status),
-        is_quiet: is_quiet && may_be_trial(&manager.meta).await.unwrap_or(true),
+        is_quiet: is_quiet && is_unused_trial(&manager.meta).await == Some(true),
         status,
         findings,
     })

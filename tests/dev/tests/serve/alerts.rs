@@ -94,7 +94,7 @@ fn pulled_disk_causes_one_message_across_a_restart_and_its_return_another() {
 }
 
 #[test]
-fn store_that_becomes_quiet_goes_on_sending_but_a_restored_one_sends_nothing() {
+fn store_that_becomes_quiet_goes_on_sending_and_a_restored_one_begins_with_a_write() {
     let [of_original, of_trial] = [Webhook::start(), Webhook::start()];
     let (scratch, options) = with_backup(1);
     let (_new, new) = successor(&options, 1);
@@ -104,10 +104,6 @@ fn store_that_becomes_quiet_goes_on_sending_but_a_restored_one_sends_nothing() {
     restore(&new, &[], 0);
     let new = with_webhook(new, "CHAT", &of_trial).env("CAIRN_ALERTS_HEARTBEAT_URL", &of_trial.url);
     let trial = Server::start(&new);
-    write(&trial, "trial");
-    wait_for_health(&trial, 503, "problem\n");
-    let ready = fetch(new.console, "/-/ready", TIMEOUT).unwrap();
-    assert_eq!(ready.status, 200);
 
     let status = status_now(&original);
     let file = format!("backup/promotion-{}", status["cluster"].as_str().unwrap());
@@ -123,6 +119,13 @@ fn store_that_becomes_quiet_goes_on_sending_but_a_restored_one_sends_nothing() {
     assert_eq!(run(&trial, "alerts", 0)["is_quiet"], true);
     assert!(trial.admin(&["alerts", "test"]).stderr.contains("--real"));
     assert!(of_trial.posts().is_empty(), "{:?}", of_trial.posts());
+
+    write(&trial, "trial");
+    wait_for_health(&trial, 503, "problem\n");
+    let ready = fetch(new.console, "/-/ready", TIMEOUT).unwrap();
+    assert_eq!(ready.status, 200);
+    wait_for_text(&of_trial, "quiet-in-use");
+    assert_eq!(run(&trial, "alerts", 0)["is_quiet"], false);
 }
 
 #[test]
