@@ -99,17 +99,26 @@ fn other_requests_for_health_paths_are_s3_requests() {
 }
 
 #[test]
-fn existing_bucket_keeps_its_health_paths_outside_drop_in_mode() {
+fn bucket_hides_no_health_path_and_keeps_its_objects() {
     let wire = Wire::start("health-bucket");
-    let live = || Request::new("GET", "/health/live");
-    wire.ok(create("health"));
-    assert_eq!(wire.send_unsigned(live()).status, 403);
-    assert_eq!(
-        wire.send_unsigned(Request::new("GET", "/healthz")).status,
-        200
-    );
-    wire.ok(Request::new("DELETE", "/health"));
-    assert_eq!(wire.send_unsigned(live()).status, 200);
+    for name in ["minio", "health", "healthz", "readyz", "status"] {
+        wire.ok(create(name));
+    }
+    let live = |method| Request::new(method, "/minio/health/live");
+    wire.ok(live("PUT").body("content"));
+    for path in HEALTH_PATHS {
+        let response = wire.send_unsigned(Request::new("GET", path));
+        assert_eq!(response.status, 200, "{path}");
+    }
+    assert_eq!(wire.ok(live("GET")).text(), "content");
+    for request in [
+        Request::new("GET", "/status/"),
+        Request::new("GET", "/status").query("list-type", "2"),
+        Request::new("GET", "/status").query("prefix", "a"),
+        live("GET").query("versionId", "null"),
+    ] {
+        assert_eq!(wire.send_unsigned(request).status, 403);
+    }
 }
 
 #[test]

@@ -2,12 +2,15 @@
 //!
 //! All paths report readiness, even those with `live` in their name, because test libraries poll them to find
 //! out when they can start. The gateways of a cluster serve only MinIO's paths, for `mc ready`.
+//!
+//! No bucket changes the result, because anybody may own one. A bucket whose name begins such a path loses only the
+//! unsigned, path-style reads of exactly that path.
 
 use bytes::Bytes;
 use cairn_cluster_client::QueryError;
+use cairn_s3::operations::Operation;
 use cairn_s3::query::Query;
 use cairn_types::name::BucketName;
-use cairn_types::namespace::Refusal;
 use http::request::Parts;
 use http::{HeaderValue, Method, Response, StatusCode, header};
 
@@ -30,6 +33,20 @@ const PATHS: [&str; 13] = [
     "/_localstack/init/ready",
 ];
 
+/// Parameters that S3 clients add to listings and reads without changing their operation. No probe sends them.
+const S3_PARAMETERS: [&str; 7] = [
+    "delimiter",
+    "encoding-type",
+    "marker",
+    "max-keys",
+    "prefix",
+    "versionId",
+    "x-id",
+];
+
+/// Bucket whose look-up shows that the metadata responds. S3 reserves the name's prefix, so nobody can create it.
+const ABSENT_BUCKET: &str = "xn--health";
+
 /// Result of a health check.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Report {
@@ -48,33 +65,45 @@ pub(crate) fn is_health_path(path: &str) -> bool {
     PATHS.contains(&path)
 }
 
-/// Checks the server's health if the request is an unsigned, path-style GET or HEAD of a health path. Returns
-/// `None` for all other requests, and if the path addresses an existing bucket.
+/// Checks the server's health if the request is an unsigned, path-style GET or HEAD of a health path, without
+/// parameters of S3. Returns `None` for all other requests.
 pub(super) async fn check(gateway: &Gateway, parts: &Parts) -> Option<Report> {
     let compatibility = gateway.config.compatibility;
     let path = PATHS.into_iter().find(|path| *path == parts.uri.path())?;
     let is_health_check = matches!(parts.method, Method::GET | Method::HEAD)
         && (compatibility.serves_foreign_health_paths() || first_segment(path) == "minio")
         && gateway.addressing.is_path_style(parts)
-        && is_unsigned(gateway, parts);
+        && is_unsigned(gateway, parts)
+        && !has_s3_parameters(gateway, parts);
     if !is_health_check {
         return None;
     }
-    let mut is_ready = match &gateway.config.one_server {
+    let is_serving = match &gateway.config.one_server {
         Some(server) => (server.is_ready)(),
         None => !gateway.is_draining(),
     };
-    if compatibility.accepts_reserved_bucket_names()
-        && let Ok(name) = BucketName::parse(first_segment(path))
-    {
-        // Boxed, so that this rare query does not enlarge the future of every request.
-        match Box::pin(gateway.engine.buckets().fetch(&name)).await {
-            Ok(_) => return None,
-            Err(QueryError::Refused(Refusal::NoSuchBucket)) => {}
-            Err(_) => is_ready = false,
-        }
-    }
+    // Boxed, so that this rare query does not enlarge the future of every request.
+    let is_ready = is_serving && Box::pin(does_metadata_respond(gateway)).await;
     Some(Report { is_ready, path })
+}
+
+async fn does_metadata_respond(gateway: &Gateway) -> bool {
+    let name = BucketName::parse(ABSENT_BUCKET).expect("the constant is a valid name");
+    let found = gateway.engine.buckets().fetch(&name).await;
+    matches!(found, Ok(_) | Err(QueryError::Refused(_)))
+}
+
+fn has_s3_parameters(gateway: &Gateway, parts: &Parts) -> bool {
+    gateway.addressing.route(parts).is_ok_and(|route| {
+        let is_plain = matches!(
+            route.operation,
+            Operation::ListObjects
+                | Operation::HeadBucket
+                | Operation::GetObject
+                | Operation::HeadObject
+        );
+        !is_plain || S3_PARAMETERS.iter().any(|name| route.query.contains(name))
+    })
 }
 
 impl Report {
