@@ -10,7 +10,7 @@ const HTTPS_PORT: u16 = 443;
 /// Host and port of an S3 API.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
-    /// Name in lower case, or an IP address in its canonical form and without brackets.
+    /// Name in lower case and without a final dot, or an IP address in its canonical form and without brackets.
     host: String,
     /// `None` stands for the default ports of both HTTP and HTTPS.
     port: Option<u16>,
@@ -56,6 +56,7 @@ impl Endpoint {
             Some((host, port)) if !text.ends_with(']') => (host, Some(port.parse().ok()?)),
             _ => (text, None),
         };
+        let host = host.trim_end_matches('.');
         let is_name_character = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
         let host = if let Some(bracketed) = host.strip_prefix('[') {
             let address: Ipv6Addr = bracketed.strip_suffix(']')?.parse().ok()?;

@@ -62,7 +62,7 @@ impl Addressing {
     pub fn new(domains: impl IntoIterator<Item = String>) -> Self {
         let mut domains: Vec<String> = domains
             .into_iter()
-            .map(|domain| domain.to_ascii_lowercase())
+            .map(|domain| domain.trim_end_matches('.').to_ascii_lowercase())
             .collect();
         // Try the longest domain first. With the domains `localhost` and `s3.localhost`, the host
         // `a.s3.localhost` must name the bucket `a`, not `a.s3`.
@@ -146,8 +146,9 @@ impl Addressing {
     }
 
     /// Splits a host name, in lower case and without a port, into its bucket, if it has one, and the
-    /// configured domain. Returns `None` for a name outside all domains.
+    /// configured domain. A final dot does not count. Returns `None` for a name outside all domains.
     pub fn split_host<'a>(&self, host: &'a str) -> Option<(Option<&'a str>, &'a str)> {
+        let host = host.trim_end_matches('.');
         self.domains.iter().find_map(|domain| {
             let before = host.strip_suffix(domain.as_str())?;
             let domain = host.strip_prefix(before)?;

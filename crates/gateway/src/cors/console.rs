@@ -28,10 +28,12 @@ impl ConsoleOrigins {
         let host = parts.headers.get(header::HOST);
         let s3_name = host
             .and_then(|host| host_name(host.to_str().ok()?))
-            .or(parts.uri.host());
+            .or(parts.uri.host())
+            .map(|name| name.trim_end_matches('.'));
         let name = origin
             .split_once("://")
-            .and_then(|(_, host)| host_name(host));
+            .and_then(|(_, host)| host_name(host))
+            .map(|name| name.trim_end_matches('.'));
         self.public.as_deref() == Some(origin)
             || name.is_some_and(|name| Some(name) == s3_name || is_loopback(name))
     }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use cairn_s3::code::Code;
+use cairn_s3::endpoint::Endpoint;
 use cairn_s3::error::S3Error;
 use cairn_s3::route::Addressing;
 use cairn_s3::website::{PageUrl, Redirect};
@@ -29,7 +30,9 @@ impl Websites {
     pub(super) fn bucket(&self, host: &str) -> Result<BucketName, S3Error> {
         let host = host.to_ascii_lowercase();
         let short = host.trim_end_matches(":443").trim_end_matches(":80");
-        if self.reserved_hosts.iter().any(|reserved| reserved == short) {
+        let addressed = Endpoint::parse_authority(short);
+        let mut reserved = self.reserved_hosts.iter();
+        if addressed.is_some() && reserved.any(|own| Endpoint::parse_authority(own) == addressed) {
             return Err(S3Error::with_message(
                 Code::AccessDenied,
                 "This address belongs to the console or the S3 API, so it cannot serve a website",
@@ -86,5 +89,23 @@ impl Websites {
             None | Some(("http", 80) | ("https", 443)) => name.to_owned(),
             Some((_, port)) => format!("{name}:{port}"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn final_dot_names_the_same_host() {
+        let websites = Websites {
+            domains: Addressing::new(["web.test".to_owned()]),
+            reserved_hosts: vec!["console.test".to_owned()],
+            ..Websites::default()
+        };
+        for host in ["console.test", "console.test.", "Console.test.:443"] {
+            assert!(websites.bucket(host).is_err(), "{host}");
+        }
+        assert_eq!(websites.bucket("site.web.test.").unwrap().as_str(), "site");
     }
 }

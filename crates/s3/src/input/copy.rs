@@ -20,6 +20,7 @@ use crate::body::parse_checksum_algorithm;
 
 use crate::dialect::Dialect;
 use crate::encryption::{BucketEncryption, CustomerKey, RequestedEncryption};
+use crate::endpoint::Endpoint;
 use crate::error::S3Error;
 use crate::route::{self, parse_bucket, parse_key};
 use crate::uri::{self, Plus};
@@ -303,11 +304,12 @@ fn is_own_endpoint(request: &Request<'_>, host: &str) -> bool {
     };
     let depth = |path: &str| path.matches('/').count();
     let path = uri::decode(request.parts.uri.path(), Plus::Space).unwrap_or_default();
-    if depth(&path) > depth(key.as_str()) + 1 {
-        own.eq_ignore_ascii_case(host)
+    let named = if depth(&path) > depth(key.as_str()) + 1 {
+        Endpoint::parse_authority(host)
     } else {
-        own.eq_ignore_ascii_case(&format!("{bucket}.{host}"))
-    }
+        Endpoint::parse_authority(&format!("{bucket}.{host}"))
+    };
+    named.is_some() && named == Endpoint::parse_authority(own)
 }
 
 fn number(text: &str) -> Option<u64> {

@@ -12,7 +12,7 @@ fn parts(method: &str, host: &str, target: &str, headers: &[(&str, &str)]) -> Pa
 }
 
 fn addressing() -> Addressing {
-    Addressing::new(["localhost".to_owned(), "S3.localhost".to_owned()])
+    Addressing::new(["localhost".to_owned(), "S3.localhost.".to_owned()])
 }
 
 fn route(method: &str, host: &str, target: &str) -> Result<Route, S3Error> {
@@ -44,6 +44,9 @@ fn bucket_is_read_from_path_or_from_host_below_a_domain() {
             Some("k"),
         ),
         ("bucket.s3.localhost", "/", Some("bucket"), None),
+        ("bucket.s3.localhost.", "/k", Some("bucket"), Some("k")),
+        ("bucket.localhost.:80", "/k", Some("bucket"), Some("k")),
+        ("s3.localhost.", "/bucket/k", Some("bucket"), Some("k")),
         ("bucket.localhost", "/a//b", Some("bucket"), Some("a//b")),
         ("bucket.localhost", "//k", Some("bucket"), Some("/k")),
         ("elsewhere.example", "/bucket/k", Some("bucket"), Some("k")),
