@@ -59,6 +59,7 @@ pub struct Link {
 pub fn is_local(url: &str) -> bool {
     let uri = url.parse::<Uri>().unwrap_or_default();
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    let host = host.trim_end_matches('.');
     host == "localhost"
         || host.ends_with(".localhost")
         || host

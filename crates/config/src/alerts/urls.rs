@@ -127,6 +127,7 @@ fn has_valid_server(uri: &Uri) -> bool {
 }
 
 fn is_loopback(host: &str) -> bool {
+    let host = host.trim_end_matches('.');
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
     host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback())
 }

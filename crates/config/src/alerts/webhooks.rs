@@ -124,6 +124,7 @@ impl WebhookFormat {
     /// Returns the format that a URL implies.
     fn of(url: &SecretUrl) -> Self {
         let host = url.uri.host().unwrap_or_default().to_ascii_lowercase();
+        let host = host.trim_end_matches('.');
         let path = url.uri.path().trim_end_matches('/');
         let is_in = |domain: &str| host == domain || host.ends_with(&format!(".{domain}"));
         let is_discord = is_in("discord.com") || is_in("discordapp.com");
