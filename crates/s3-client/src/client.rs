@@ -7,10 +7,10 @@ use std::time::Duration;
 use cairn_s3::xml::{Element, Reply};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
-use http::StatusCode;
 use tokio::sync::Notify;
 
-use crate::{ByteStream, Cause, Error, Rejection, Request, Response, Transport};
+use crate::retries::Attempts;
+use crate::{ByteStream, Cause, Error, Rejection, Request, Response, Retries, Transport};
 
 /// Default maximum length of a response body in bytes. A full page of a listing fits.
 const RESPONSE_LEN_MAX: usize = 4 << 20;
@@ -27,16 +27,6 @@ const BACKGROUND_TIMEOUT: Duration = Duration::from_mins(1);
 /// Timeout for one attempt of background work to complete an upload. Some servers copy all parts at that point.
 const COMPLETION_TIMEOUT: Duration = Duration::from_mins(15);
 
-/// Pauses before the second and the third attempt after a transient failure.
-const TRANSIENT_INTERVALS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
-
-/// Pause before a request that has met a rate limit is sent again.
-const RATE_LIMIT_INTERVAL: Duration = Duration::from_millis(500);
-
-/// Maximum number of pauses for rate limits per request. Dozens of concurrent callers get through at one request
-/// per second.
-const RATE_LIMIT_PAUSES_MAX: usize = 400;
-
 /// Client of one S3 server in the name of one caller. Cloning is cheap.
 #[derive(Clone)]
 #[must_use]
@@ -45,17 +35,6 @@ pub struct Client {
     response_len_max: usize,
     timeouts: Option<Timeouts>,
     retries: Retries,
-}
-
-/// Failures after which [`Client::send`] repeats a request. Uploads and downloads are never repeated.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Retries {
-    /// Each request has one attempt.
-    Never,
-    /// Two more attempts without a response, or after 429 or a 5xx but 501. All requests must be safe to repeat.
-    Transient,
-    /// Further attempts for up to 200 s while a rate limit of Cairn rejects the request, which then has no effect.
-    RateLimits,
 }
 
 #[derive(Clone, Copy)]
@@ -108,7 +87,7 @@ impl Client {
         Self { timeouts, ..self }
     }
 
-    /// Chooses the failures after which [`Self::send`] repeats a request.
+    /// Chooses the failures after which a request is repeated.
     pub fn with_retries(self, retries: Retries) -> Self {
         Self { retries, ..self }
     }
@@ -120,21 +99,16 @@ impl Client {
     pub fn send(&self, request: Request) -> BoxFuture<'_, Result<Response, Error>> {
         Box::pin(async move {
             let timeout = self.timeouts.map(|timeouts| timeouts.of(&request));
-            let mut pauses = 0;
+            let mut attempts = Attempts::new(self.retries);
             loop {
                 let sending = self.transport.send(request.clone(), self.response_len_max);
                 let sent = within(timeout, sending).await;
                 let sent = sent.unwrap_or(Err(Cause::TimedOut));
-                let Some(pause) = self.retries.pause(pauses, &sent) else {
+                let Some(pause) = attempts.next_pause(&sent) else {
                     let result = sent.and_then(|response| successful(&request, response));
-                    return result.map_err(|cause| Error {
-                        method: request.method().clone(),
-                        cause,
-                        follows_unknown_outcome: pauses > 0 && self.retries == Retries::Transient,
-                    });
+                    return result.map_err(|cause| failure(&request, cause, &attempts));
                 };
                 tokio::time::sleep(pause).await;
-                pauses += 1;
             }
         })
     }
@@ -169,7 +143,32 @@ impl Client {
         })
     }
 
-    /// Sends a GET or HEAD request once, and returns its successful response as it arrives. The body may have any
+    /// Like [`Self::upload`], and repeats the request while [`Retries::Patient`] waits for the server. `open` returns
+    /// the body for each attempt.
+    ///
+    /// # Errors
+    /// Those of [`Self::upload`] and of `open`.
+    pub async fn upload_from<E: From<Error>, F: Future<Output = Result<ByteStream, E>>>(
+        &self,
+        request: Request,
+        len: u64,
+        open: impl Fn() -> F,
+    ) -> Result<Response, E> {
+        let mut attempts = Attempts::new(self.retries);
+        loop {
+            let body = open().await?;
+            let cause = match self.upload(request.clone(), len, body).await {
+                Ok(response) => return Ok(response),
+                Err(error) => error.cause,
+            };
+            let Some(pause) = attempts.next_pause_of_stream(&cause) else {
+                return Err(failure(&request, cause, &attempts).into());
+            };
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    /// Sends a GET or HEAD request, and returns its successful response as it arrives. The body may have any
     /// length, and fails if it stalls for the timeout.
     ///
     /// # Errors
@@ -179,9 +178,17 @@ impl Client {
         request: Request,
     ) -> BoxFuture<'_, Result<http::Response<ByteStream>, Error>> {
         Box::pin(async move {
-            let method = request.method().clone();
-            let opened = self.open(request).await;
-            opened.map_err(|cause| Error::new(method, cause))
+            let mut attempts = Attempts::new(self.retries);
+            loop {
+                let cause = match self.open(request.clone()).await {
+                    Ok(response) => return Ok(response),
+                    Err(cause) => cause,
+                };
+                let Some(pause) = attempts.next_pause_of_stream(&cause) else {
+                    return Err(failure(&request, cause, &attempts));
+                };
+                tokio::time::sleep(pause).await;
+            }
         })
     }
 
@@ -216,24 +223,6 @@ impl std::fmt::Debug for Client {
     }
 }
 
-impl Retries {
-    /// Returns the pause before the next attempt, or `None` if `sent` is final. `pauses` counts the earlier pauses.
-    fn pause(self, pauses: usize, sent: &Result<Response, Cause>) -> Option<Duration> {
-        match self {
-            Self::Never => None,
-            Self::Transient => {
-                let pause = TRANSIENT_INTERVALS.get(pauses).copied();
-                pause.filter(|_| is_transient(sent))
-            }
-            Self::RateLimits => {
-                let reason = sent.as_ref().ok()?.header("x-cairn-reason");
-                (reason == Some("rate-limit") && pauses < RATE_LIMIT_PAUSES_MAX)
-                    .then_some(RATE_LIMIT_INTERVAL)
-            }
-        }
-    }
-}
-
 impl Timeouts {
     const fn of(self, request: &Request) -> Duration {
         if request.completes_upload() {
@@ -244,14 +233,11 @@ impl Timeouts {
     }
 }
 
-fn is_transient(sent: &Result<Response, Cause>) -> bool {
-    match sent {
-        Ok(Response { status, .. }) => {
-            (status.is_server_error() && *status != StatusCode::NOT_IMPLEMENTED)
-                || *status == StatusCode::TOO_MANY_REQUESTS
-        }
-        Err(Cause::EmptyKey | Cause::NotHttp(_) | Cause::Credentials(_)) => false,
-        Err(_) => true,
+fn failure(request: &Request, cause: Cause, attempts: &Attempts) -> Error {
+    Error {
+        method: request.method().clone(),
+        cause,
+        follows_unknown_outcome: attempts.has_unknown_outcome(),
     }
 }
 

@@ -15,7 +15,7 @@ use http::request::Parts;
 use http::{HeaderValue, Method, header};
 
 use crate::{
-    ByteStream, Cause, Client, Credentials, Request, Response, Transport, UNSIGNED_PAYLOAD,
+    ByteStream, Cause, Client, Credentials, Request, Response, Retries, Transport, UNSIGNED_PAYLOAD,
     payload_hash,
 };
 
@@ -37,7 +37,7 @@ struct HttpTransport {
 }
 
 impl Endpoint {
-    /// Creates a client with the limits of [`Client::for_background_work`]. Sends no request.
+    /// Creates a client with the limits of [`Client::for_background_work`] and [`Retries::Patient`]. Sends no request.
     pub fn client(self) -> Client {
         self.client_with(None)
     }
@@ -53,7 +53,9 @@ impl Endpoint {
             user_agent,
             clock: SystemClock::shared(),
         };
-        Client::new(Arc::new(transport)).for_background_work()
+        Client::new(Arc::new(transport))
+            .for_background_work()
+            .with_retries(Retries::Patient)
     }
 }
 

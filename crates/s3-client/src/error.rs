@@ -7,6 +7,7 @@ use cairn_types::outcome::Outcome;
 use http::{Method, StatusCode};
 
 use crate::Response;
+use crate::retries::is_throttling;
 
 /// Failure of a request. Its text and its source are those of its cause.
 #[derive(Debug)]
@@ -113,6 +114,12 @@ impl Error {
         } else {
             Outcome::Unknown
         }
+    }
+
+    /// Whether the server has requested fewer requests. A patient client has already waited for that to end.
+    pub fn is_throttling(&self) -> bool {
+        self.rejection()
+            .is_some_and(|rejection| is_throttling(&rejection.response))
     }
 
     /// Whether the server has no room for a write, because of a quota or because its disks are full.

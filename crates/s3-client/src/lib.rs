@@ -14,6 +14,7 @@
 //! Sending:
 //!
 //! - `client` sends requests over any transport, with timeouts and retries.
+//! - `retries` decides whether a failed request is sent again, and when.
 //! - `transport` is the interface of the ways to an S3 server.
 //! - `endpoint` is the transport over HTTP.
 //! - `keys` signs requests.
@@ -64,6 +65,7 @@ mod object;
 mod presign;
 mod request;
 mod response;
+mod retries;
 mod retrieval;
 mod series;
 mod service;
@@ -76,7 +78,7 @@ mod version;
 pub use acl::{Acl, Grant};
 pub use bucket::{Bucket, LockSettings, StoredRetention};
 pub use cairn_remote::ByteStream;
-pub use client::{Client, Retries};
+pub use client::Client;
 pub use condition::Condition;
 pub use copy::{CopyProgress, ObjectCopy, Properties};
 pub use credentials::{Credentials, WebIdentity};
@@ -93,6 +95,7 @@ pub use object::Object;
 pub use presign::{PresignError, Presigner};
 pub use request::Request;
 pub use response::Response;
+pub use retries::{Retries, promptly};
 pub use series::{ObjectSeries, SeriesReader, SeriesWriter};
 pub use service::BucketPage;
 pub use tags::Tags;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_runtime::Mutex;
+use cairn_runtime::{Mutex, timer_now};
 use cairn_types::outcome::Outcome;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -14,7 +14,7 @@ use http::{HeaderValue, Method, StatusCode};
 
 use crate::{
     ByteStream, Cause, Client, Listing, ListingKind, Marker, Object, Request, Response, Retries,
-    Transport, Walker,
+    Transport, Walker, promptly,
 };
 
 const OBJECT: Object<'static> = Object::new("b", "k");
@@ -63,9 +63,14 @@ impl Transport for Script {
         })
     }
 
-    /// Returns a body that never arrives.
+    /// Returns the next prepared status, and afterwards a body that never arrives.
     fn download(&self, _: Request) -> BoxFuture<'_, Result<http::Response<ByteStream>, Cause>> {
-        Box::pin(async { Ok(http::Response::new(stream::pending().boxed())) })
+        let mut response = http::Response::new(stream::pending().boxed());
+        if let Some(prepared) = self.responses.lock().pop_front() {
+            *response.status_mut() = prepared.status;
+            *response.body_mut() = stream::iter([Ok(prepared.body)]).boxed();
+        }
+        Box::pin(async { Ok(response) })
     }
 }
 
@@ -112,6 +117,58 @@ async fn waiting_for_rate_limits_repeats_no_other_failure() {
     let client = client.with_retries(Retries::RateLimits);
     assert!(client.send(OBJECT.put()).await.is_err());
     assert_eq!(script.targets.lock().len(), 3);
+}
+
+fn slow_down(retry_after: Option<&'static str>) -> Response {
+    let mut response = response(503, "<Error><Code>SlowDown</Code></Error>");
+    let date = HeaderValue::from_static("Sun, 06 Nov 1994 08:49:00 GMT");
+    response.headers.insert("date", date);
+    if let Some(text) = retry_after {
+        let value = HeaderValue::from_static(text);
+        response.headers.insert("retry-after", value);
+    }
+    response
+}
+
+/// Returns a patient client whose server fails `count` times, and then succeeds.
+fn patient(failure: Response, count: usize) -> Client {
+    let failures = std::iter::repeat_n(failure, count);
+    let (_, client) = Script::client(failures.chain([response(200, "")]));
+    client.with_retries(Retries::Patient)
+}
+
+#[tokio::test(start_paused = true)]
+async fn patient_client_waits_for_a_server_that_throttles_but_not_for_a_dead_one() {
+    let dated = slow_down(Some("Sun, 06 Nov 1994 08:49:30 GMT"));
+    for (failure, count, is_sent, seconds) in [
+        (slow_down(Some("3")), 1, true, 3..4),
+        (slow_down(Some("120")), 1, true, 120..121),
+        (dated, 1, true, 30..31),
+        (slow_down(None), 12, true, 60..90),
+        (response(429, ""), 12, true, 60..90),
+        (slow_down(None), 100, false, 90..101),
+        (slow_down(Some("3600")), 1, false, 0..1),
+        (response(503, "<html>no server</html>"), 3, false, 1..2),
+    ] {
+        let started = timer_now();
+        let sent = patient(failure.clone(), count).send(OBJECT.put()).await;
+        let waited = (timer_now() - started).as_secs();
+        assert_eq!(sent.is_ok(), is_sent, "{failure:?}");
+        assert!(seconds.contains(&waited), "{waited} s for {failure:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn streams_outlast_throttling_too_but_no_person_waits_for_its_end() {
+    let client = || patient(slow_down(None), 12);
+    let open = || async { Ok::<ByteStream, io::Error>(stream::empty().boxed()) };
+    assert!(client().upload_from(OBJECT.put(), 0, open).await.is_ok());
+    assert!(client().download(OBJECT.get()).await.is_ok());
+
+    let started = timer_now();
+    let error = promptly(client().send(OBJECT.get())).await.unwrap_err();
+    assert!(error.is_throttling());
+    assert!(timer_now() - started < Duration::from_secs(2));
 }
 
 #[tokio::test(start_paused = true)]
