@@ -147,8 +147,8 @@ def throttling(source: Client, proxy: Proxy, cairn: Cairn) -> None:
         source.ok("PUT", f"data/{number}", b"body", {"x-amz-tagging": "a=b"})
     await_status(cairn, lambda job: job["last"] and job["last"]["listed"]["versions"] == 204)
     cairn.run("status --wait")
-    proxy.fault = lambda exchange: exchange.fail(503, "SlowDown")
-    await_status(cairn, lambda job: "SlowDown" in str(job["error"]))
+    proxy.fault = lambda exchange: exchange.fail(503, "ServiceUnavailable")
+    await_status(cairn, lambda job: "ServiceUnavailable" in str(job["error"]))
     recover(source, proxy, cairn)
 
 
@@ -387,7 +387,7 @@ def changing_parts(_options: object) -> None:
         exchange.headers = {name: value for name, value in exchange.headers.items() if "checksum" not in name}
         exchange.headers["x-amz-server-side-encryption"] = "aws:kms"
         if reveals_parts and exchange.request_headers.get("range", "").startswith(f"bytes={10 * MIB}-"):
-            exchange.fail(503, "SlowDown")
+            exchange.fail(503, "ServiceUnavailable")
         elif not reveals_parts and exchange.query.keys() & {"attributes", "partNumber"}:
             exchange.fail(501, "NotImplemented")
 
@@ -396,7 +396,7 @@ def changing_parts(_options: object) -> None:
         source.s3.put_parts("data/parts", parts)
         proxy.fault = fault
         cairn.run("start", proxy.s3)
-        await_status(cairn, lambda job: "SlowDown" in str(job))
+        await_status(cairn, lambda job: "ServiceUnavailable" in str(job))
         reveals_parts = False
         cairn.finish()
         assert cairn.s3.ok("GET", "data/parts").body == b"".join(parts.values()), "the copy has other bytes"

@@ -6,6 +6,7 @@ mod pruning;
 use bytes::Bytes;
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::backup::BackupCall;
+use cairn_s3_client::promptly;
 use serde::Serialize;
 
 use crate::schedule::Schedule;
@@ -25,8 +26,8 @@ pub(crate) async fn serve(schedule: &Schedule, call: BackupCall) -> Bytes {
         BackupCall::Drill(request) => {
             encode(&schedule.drills.step(site, &schedule.lookout, request).await)
         }
-        BackupCall::Points(request) => encode(&points::list(site, request).await),
-        BackupCall::ReviewPruning(request) => encode(&pruning::review(schedule, request).await),
+        BackupCall::Points(request) => encode(&promptly(points::list(site, request)).await),
+        BackupCall::ReviewPruning(request) => encode(&promptly(pruning::review(schedule, request)).await),
         BackupCall::Prune(order) => encode(&pruning::order(schedule, order).await),
     }
 }

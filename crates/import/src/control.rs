@@ -241,7 +241,7 @@ impl Control {
     /// Fails if the source is down, or if its response to `request` names this cluster's root user as the owner.
     /// Addresses cannot show that, because of proxies and load balancers.
     async fn require_foreign(&self, server: &Server, request: Request) -> Result<(), ImportError> {
-        match server.client().send(request).await {
+        match cairn_s3_client::promptly(server.client().send(request)).await {
             Ok(response) if response.field("ID").as_ref() == Some(&self.root_id) => {
                 refuse("the source is this cluster itself: give the URL of the other server")
             }

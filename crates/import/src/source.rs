@@ -159,7 +159,7 @@ impl Source {
         self.download(with_checksum(request)).await
     }
 
-    /// Sends a request, again if the source is overloaded, and returns the response with a throttled body.
+    /// Sends a request, again after a temporary failure, and returns the response with a throttled body.
     pub(crate) async fn download(
         &self,
         request: Request,
@@ -169,6 +169,7 @@ impl Source {
         let response = loop {
             self.pacers.requests.take(1).await;
             match self.client.download(request.clone()).await {
+                Err(error) if error.is_throttling() => return Err(error),
                 Err(error) if is_temporary(&error) && attempts.next().is_some() => {
                     tokio::time::sleep(backoff.next_delay()).await;
                 }

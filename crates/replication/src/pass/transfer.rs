@@ -45,10 +45,8 @@ impl Pass {
             if link.capabilities.is_native {
                 request = native::creation(request, version);
             }
-            let response = link
-                .client
-                .upload(request, 0, futures::stream::empty().boxed())
-                .await?;
+            let open = || futures::future::ok::<_, CopyError>(futures::stream::empty().boxed());
+            let response = link.client.upload_from(request, 0, open).await?;
             return Ok(response.headers);
         };
         let reader = link.source.open(object).await?;
@@ -126,8 +124,8 @@ impl Pass {
             );
         }
         let len = body.range.end - body.range.start;
-        let stream = reader.stream(body.range.clone()).await?;
-        let response = link.client.upload(request, len, stream).await?;
+        let open = || reader.stream(body.range.clone()).boxed();
+        let response = link.client.upload_from(request, len, open).await?;
         link.source
             .services
             .metrics

@@ -7,7 +7,7 @@ use cairn_alerts::Notice;
 use cairn_backup::places::Location;
 use cairn_config::store_wide::{Area, is_of_backup_place, is_within};
 use cairn_runtime::{SystemClock, random, threads};
-use cairn_s3_client::Request;
+use cairn_s3_client::{Request, promptly};
 use cairn_settings::Trial;
 use cairn_targets::Targets;
 use futures::future::try_join_all;
@@ -24,10 +24,10 @@ impl ProcessParts {
     /// Returns a line for each place or channel that has worked, or the first failure.
     pub(super) async fn try_area(&self, trial: Trial) -> Result<Vec<String>> {
         match trial.area {
-            Area::Backup => self.try_backup(trial).await,
+            Area::Backup => promptly(self.try_backup(trial)).await,
             Area::Alerts => self.try_alerts(trial).await,
-            Area::Tiers => try_tiers(trial).await,
-            Area::Remotes => try_remotes(trial).await,
+            Area::Tiers => promptly(try_tiers(trial)).await,
+            Area::Remotes => promptly(try_remotes(trial)).await,
             Area::Targets => self.try_targets(trial).await,
         }
     }

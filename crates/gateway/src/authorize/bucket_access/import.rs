@@ -96,7 +96,7 @@ impl BucketAccess {
         work: BoxFuture<'_, Result<T, ImportError>>,
     ) -> Result<Indexed<T>, ApiError> {
         let message = "The bucket is being imported, and the data for this request is still on its way. Try again.";
-        let value = tokio::time::timeout(SOURCE_TIMEOUT, work)
+        let value = tokio::time::timeout(SOURCE_TIMEOUT, cairn_s3_client::promptly(work))
             .await
             .map_err(|_| ApiError::slow_down().replace_message(message))??;
         Ok(Indexed { value, index: 0 })
