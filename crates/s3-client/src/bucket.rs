@@ -1,16 +1,15 @@
 //! Named objects under one prefix of a bucket, as backups and cold tiers store them.
 
+mod deletion;
 mod uploads;
 mod versions;
 
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use cairn_runtime::threads;
-use cairn_s3::xml::Reply;
+use cairn_runtime::{Mutex, threads};
 use cairn_types::storage_class::StorageClass;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
@@ -21,6 +20,8 @@ use crate::error::if_found;
 use crate::{
     Client, Error, Listing, ListingKind, Marker, Object, Page, Request, Response, Version,
 };
+pub use deletion::Space;
+use deletion::VersionExpiry;
 pub(crate) use uploads::OpenUpload;
 pub use versions::{LockSettings, StoredRetention};
 
@@ -43,7 +44,8 @@ pub struct Bucket {
     client: Client,
     name: String,
     prefix: String,
-    has_checked_expiration: Arc<AtomicBool>,
+    /// `None` until the bucket turns out to keep versions.
+    version_expiry: Arc<Mutex<Option<VersionExpiry>>>,
 }
 
 impl Bucket {
@@ -53,7 +55,7 @@ impl Bucket {
             client,
             name,
             prefix,
-            has_checked_expiration: Arc::default(),
+            version_expiry: Arc::default(),
         }
     }
 
@@ -158,25 +160,6 @@ impl Bucket {
             .boxed()
     }
 
-    /// Deletes an object, if it exists. Old versions stay, because operators keep them as a protection.
-    ///
-    /// # Errors
-    /// When the server does not reply, or rejects the request.
-    pub async fn delete(&self, name: &str) -> io::Result<()> {
-        let request = self.request(Method::DELETE, name);
-        let response = if_found(self.client.send(request).await)?;
-        if response.as_ref().is_some_and(Response::is_delete_marker)
-            && !self.has_checked_expiration.swap(true, Ordering::Relaxed)
-            && !self.expires_versions().await
-        {
-            tracing::warn!(
-                bucket = self.location(),
-                "a deletion freed no space in a versioned bucket: it needs a lifecycle rule that expires noncurrent versions"
-            );
-        }
-        Ok(())
-    }
-
     /// Reads exactly the bytes of `range`, which has 1 byte to 64 MiB.
     pub(crate) async fn get_range(&self, name: &str, range: Range<u64>) -> io::Result<Bytes> {
         let expected = range.end - range.start;
@@ -241,21 +224,6 @@ impl Bucket {
             }
         };
         stream::try_unfold((Some(start), 0), next).boxed()
-    }
-
-    /// Returns whether a readable lifecycle rule expires the noncurrent versions under the prefix.
-    async fn expires_versions(&self) -> bool {
-        let request = Request::bucket(Method::GET, &self.name).flag("lifecycle");
-        let Ok(response) = self.client.send(request).await else {
-            return false;
-        };
-        let rules = Reply::parse(&response.body).document;
-        rules.find_all(&["Rule"]).into_iter().any(|rule| {
-            let prefix = rule.find("Prefix").unwrap_or_default();
-            rule.find("Status") == Some("Enabled")
-                && self.prefix.starts_with(prefix)
-                && !rule.find_all(&["NoncurrentVersionExpiration"]).is_empty()
-        })
     }
 
     fn put_request(&self, name: &str, content: &Bytes) -> Request {

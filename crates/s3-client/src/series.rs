@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
 
-use crate::bucket::{Bucket, OpenUpload};
+use crate::bucket::{Bucket, OpenUpload, Space};
 
 /// Bytes per request. An object has 8,192 such parts, fewer than S3 allows.
 const PART_LEN: usize = 8 << 20;
@@ -108,7 +108,7 @@ impl<'a> ObjectSeries<'a> {
     ///
     /// # Errors
     /// When the server does not reply, or rejects a request. Repeating the call continues the work.
-    pub async fn delete(&self) -> io::Result<()> {
+    pub async fn delete(&self) -> io::Result<Space> {
         let mut existing = Vec::new();
         for index in 0..OBJECTS_MAX {
             let name = self.name_at(index * self.object_len);
@@ -120,10 +120,13 @@ impl<'a> ObjectSeries<'a> {
             }
         }
         // The last object goes first, so that an interruption leaves no gap that would hide later ones.
+        let mut space = Space::Freed;
         while let Some(name) = existing.pop() {
-            self.bucket.delete(&name).await?;
+            if self.bucket.delete(&name).await? == Space::Kept {
+                space = Space::Kept;
+            }
         }
-        Ok(())
+        Ok(space)
     }
 
     /// Returns the name of the object that holds the byte at `offset`.

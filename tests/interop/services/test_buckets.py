@@ -90,13 +90,17 @@ class Buckets(unittest.TestCase):
                 self.start(**settings)
                 self.assert_fails(reason)
 
-    def test_versioned_bucket_causes_a_warning_unless_old_versions_expire(self) -> None:
+    def test_versioned_bucket_shrinks_unless_a_rule_expires_old_versions(self) -> None:
+        def versions() -> set[str]:
+            self.admin("backup", "now", "--wait")
+            listed = self.minio.s3.list_object_versions(Bucket=self.bucket)
+            return {version["VersionId"] for version in listed.get("Versions", [])}
+
         def markers() -> int:
             self.admin("backup", "now", "--wait")
             return len(self.minio.s3.list_object_versions(Bucket=self.bucket).get("DeleteMarkers", []))
 
-        for prefix, warns in [("other", True), ("BACKUP", False)]:
-            # With Object Lock, Cairn deletes the versions itself.
+        for prefix, shrinks in [("other", True), ("BACKUP", False)]:
             self.bucket = str(uuid.uuid4())
             self.minio.s3.create_bucket(Bucket=self.bucket)
             self.minio.s3.put_bucket_versioning(Bucket=self.bucket, VersioningConfiguration={"Status": "Enabled"})
@@ -109,5 +113,9 @@ class Buckets(unittest.TestCase):
                 Bucket=self.bucket, LifecycleConfiguration={"Rules": [rule]}
             )
             self.start()
-            wait_until(lambda: markers() > 1, "old backups are deleted", interval_seconds=1)
-            self.assertEqual("freed no space" in self.cairn.log(), warns)
+            first = versions()
+            if shrinks:
+                wait_until(lambda first=first: first - versions(), "old versions are deleted", interval_seconds=1)
+            else:
+                wait_until(lambda: markers() > 1, "old backups are deleted", interval_seconds=1)
+                self.assertLessEqual(first, versions())

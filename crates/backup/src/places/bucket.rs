@@ -73,7 +73,8 @@ impl BackupStore for BucketStore {
     }
 
     async fn delete(&self, name: &str) -> io::Result<()> {
-        self.bucket.delete(name).await
+        // `FileVersions::examine` finds the permissions that space which is kept would need.
+        self.bucket.delete(name).await.map(drop)
     }
 
     fn versions(&self) -> Option<&dyn FileVersions> {

@@ -24,6 +24,10 @@ pub(crate) struct Contents {
     pub(crate) objects: BTreeMap<String, Vec<Version>>,
     /// Whether the bucket has Object Lock and versioning.
     pub(crate) has_lock: bool,
+    /// Whether the bucket has versioning without Object Lock.
+    pub(crate) is_versioned: bool,
+    /// Prefix of a lifecycle rule that expires noncurrent versions.
+    pub(crate) expiring_prefix: Option<&'static str>,
     /// Default retention; 0 for none.
     pub(crate) default_days: u64,
     /// Whether the default retention is in governance mode.
@@ -90,7 +94,7 @@ impl Contents {
             locked_until_ms: lock.map_or(0, |lock| lock.until_ms),
             is_governance: lock.is_some_and(|lock| !lock.is_compliance),
         });
-        if !self.has_lock {
+        if !self.has_lock && !self.is_versioned {
             let newest = versions.pop().filter(|one| one.content.is_some());
             *versions = Vec::from_iter(newest);
         }
@@ -108,6 +112,7 @@ impl Contents {
             let prefix = value("prefix=").unwrap_or_default().replace("%2F", "/");
             return match query.split('&').next() {
                 Some("object-lock") => self.lock_settings(),
+                Some("lifecycle") => self.lifecycle(),
                 Some("versions") => self.versions_page(&prefix, value("version-id-marker=")),
                 _ => {
                     let after = value("continuation-token=").unwrap_or_default();
@@ -193,6 +198,15 @@ impl Contents {
 
     fn current(&self, key: &str) -> Option<Bytes> {
         self.objects.get(key)?.last()?.content.clone()
+    }
+
+    fn lifecycle(&self) -> Reply {
+        let missing = (404, "NoSuchLifecycleConfiguration");
+        let prefix = self.expiring_prefix.ok_or(missing)?;
+        Ok(Bytes::from(format!(
+            "<LifecycleConfiguration><Rule><Status>Enabled</Status><Prefix>{prefix}</Prefix>\
+             <NoncurrentVersionExpiration/></Rule></LifecycleConfiguration>"
+        )))
     }
 
     fn lock_settings(&self) -> Reply {
@@ -304,7 +318,11 @@ impl Transport for S3Server {
             }
             let date = format_http_date(Timestamp::from_millis(contents.now_ms));
             response.headers.insert("date", date.parse().unwrap());
-            if contents.has_lock {
+            if contents.is_versioned && request.method() == Method::DELETE {
+                let is_marker = HeaderValue::from_static("true");
+                response.headers.insert("x-amz-delete-marker", is_marker);
+            }
+            if contents.has_lock || contents.is_versioned {
                 let id = HeaderValue::from_static("1");
                 response.headers.insert("x-amz-version-id", id);
             }

@@ -95,6 +95,37 @@ async fn bucket_meets_the_contract_within_its_prefix() {
 }
 
 #[tokio::test]
+async fn versioned_bucket_frees_deleted_files_or_names_the_lacking_permission() {
+    for (denied, expiring_prefix, versions_left, is_reported) in [
+        (None, None, 0, false),
+        (None, Some("other/"), 0, false),
+        (None, Some("own/"), 3, false),
+        (Some("DeleteObjectVersion"), Some(""), 3, false),
+        (Some("DeleteObjectVersion"), None, 3, true),
+        (Some("ListBucketVersions"), None, 3, true),
+    ] {
+        let server = Arc::new(S3Server::default());
+        server.0.lock().is_versioned = true;
+        server.0.lock().denied.extend(denied);
+        server.0.lock().expiring_prefix = expiring_prefix;
+        let store = server.open();
+        for name in ["a", "a", "b", "b", "a-kept", "a-hidden"] {
+            store.put(name, "content".into()).await.unwrap();
+        }
+        server.0.lock().add("own/a-hidden", None, None);
+        let count = |name: &str| server.0.lock().objects[&format!("own/{name}")].len();
+        for name in ["a", "b"] {
+            store.delete(name).await.unwrap();
+            assert_eq!(store.get(name).await.unwrap(), None);
+            assert_eq!(count(name), versions_left, "{denied:?} {expiring_prefix:?}");
+        }
+        assert_eq!([count("a-kept"), count("a-hidden")], [1, 2]);
+        let support = store.versions().unwrap().examine().await.unwrap();
+        assert_eq!(!support.lacking_permissions.is_empty(), is_reported);
+    }
+}
+
+#[tokio::test]
 async fn directory_meets_the_contract_with_private_files() {
     let root = tempfile::tempdir().unwrap();
     let store = Location::Directory(root.path().to_owned()).open();

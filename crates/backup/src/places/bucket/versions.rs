@@ -17,6 +17,10 @@ use super::BucketStore;
 /// Name and version id of an object that does not exist. A request for it shows whether the key has a permission.
 const PROBE: (&str, &str) = ("lock-probe", "null");
 
+/// Permissions that a bucket with versioning and without Object Lock needs.
+const TO_FREE_SPACE: &str = "s3:ListBucketVersions or s3:DeleteObjectVersion, without which deletions free no space in \
+                             this versioned bucket";
+
 /// Length of the lock that a probe requests, in milliseconds.
 const PROBE_LOCK_MS: u64 = 60_000;
 
@@ -39,6 +43,9 @@ impl FileVersions for BucketStore {
     async fn examine(&self) -> io::Result<LockSupport> {
         let mut support = self.examine_reading().await?;
         if !support.has_object_lock && support.lacking_permissions.is_empty() {
+            if Box::pin(self.keeps_deleted_files()).await? {
+                support.lacking_permissions.push(TO_FREE_SPACE);
+            }
             return Ok(support);
         }
         let (name, version) = PROBE;
@@ -139,6 +146,16 @@ impl BucketStore {
         support.has_object_lock = may_have_lock && lacking.is_empty();
         *self.has_object_lock.lock() = Some(support.has_object_lock);
         Ok(support)
+    }
+
+    /// Whether the bucket keeps versions that neither the key nor a lifecycle rule removes.
+    async fn keeps_deleted_files(&self) -> io::Result<bool> {
+        if !self.bucket.seems_versioned().await? || self.bucket.expires_versions().await? {
+            return Ok(false);
+        }
+        let (name, version) = PROBE;
+        Ok(is_denied(self.bucket.versions(name).try_next().await)?
+            || is_denied(self.delete_version(name, version).await)?)
     }
 
     /// Whether a file can be read, but not by the id of its current version. Some servers, among them Cairn, check
