@@ -144,6 +144,8 @@ pub struct TierFailure {
     pub requests: String,
     /// Error of one such request.
     pub reason: String,
+    /// Whether the tier works, and only keeps the space of deleted copies.
+    pub is_space_kept: bool,
 }
 
 /// Returns the names of the tiers that storage classes are mapped to.

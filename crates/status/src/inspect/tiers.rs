@@ -12,6 +12,7 @@ const FSCK_COMMAND: &str = "cairn admin fsck";
 /// Adds at most one failure and one loss for each tier, and counts the lost versions in the census.
 pub(crate) fn add(status: &mut ClusterStatus, state: &TierState) {
     let mut failing = BTreeMap::new();
+    let mut growing = BTreeMap::new();
     for (node, failures) in &state.failures {
         if !is_running(status, node) {
             continue;
@@ -22,6 +23,10 @@ pub(crate) fn add(status: &mut ClusterStatus, state: &TierState) {
         };
         for failure in failures {
             let tier = &failure.tier;
+            if failure.is_space_kept {
+                growing.insert(tier, keeps_space(tier));
+                continue;
+            }
             let requests = &failure.requests;
             let reason = printable::line(&failure.reason);
             let cause = format!("{requests}{origin} to the cold tier {tier} fail ({reason})");
@@ -37,7 +42,8 @@ pub(crate) fn add(status: &mut ClusterStatus, state: &TierState) {
             census.counts.add_archived(counts.lost);
         }
     }
-    status.findings.extend(failing.into_values());
+    growing.append(&mut failing);
+    status.findings.extend(growing.into_values());
 }
 
 /// Whether the node that has recorded failures could also record their end. A single server has no name.
@@ -55,6 +61,16 @@ fn broken(tier: &str, cause: String) -> Finding {
         format!("check its server, and the address and key in tiers.{tier}"),
         "cairn admin config show",
     )
+}
+
+fn keeps_space(tier: &str) -> Finding {
+    let cause = format!("deletions free no space in the versioned bucket of the cold tier {tier}");
+    let mut finding = FindingKind::TierFailing.about(tier, cause).cure(
+        "give its key s3:ListBucketVersions and s3:DeleteObjectVersion; or give the bucket a lifecycle rule that expires \
+         noncurrent versions, and the key s3:GetLifecycleConfiguration",
+    );
+    finding.warning = true;
+    finding
 }
 
 fn check_comparison(counts: &TierCounts) -> Option<Finding> {
@@ -130,6 +146,7 @@ mod tests {
             tier: tier.clone(),
             requests: "uploads".to_owned(),
             reason: "full".to_owned(),
+            is_space_kept: false,
         };
         let failures = failing_nodes.iter();
         let failures = failures.map(|node| ((*node).to_owned(), vec![failure.clone()]));
@@ -150,6 +167,23 @@ mod tests {
 
     fn causes(status: &ClusterStatus) -> Vec<&str> {
         status.findings.iter().map(Finding::cause).collect()
+    }
+
+    #[test]
+    fn tier_that_only_keeps_its_space_is_a_warning() {
+        let mut status = status_with(TierCounts::default(), &[]);
+        let failure = TierFailure {
+            tier: "cold".to_owned(),
+            is_space_kept: true,
+            ..TierFailure::default()
+        };
+        let state = TierState {
+            failures: [("cairn1".to_owned(), vec![failure])].into_iter().collect(),
+            ..TierState::default()
+        };
+        add(&mut status, &state);
+        assert!(status.findings[0].warning);
+        assert!(causes(&status)[0].contains("free no space"));
     }
 
     #[test]

@@ -117,6 +117,7 @@ impl Health {
                 tier: tier.clone(),
                 requests: requests.to_owned(),
                 reason: reason.clone(),
+                is_space_kept: first.is_some_and(|(operation, _)| *operation == Operation::Purge),
             })
         });
         failures.collect()
@@ -135,6 +136,7 @@ const fn requests_of(operation: Operation) -> &'static str {
         Operation::Archive => "uploads",
         Operation::Restore => "downloads",
         Operation::Delete => "deletions",
+        Operation::Purge => "deletions of old versions",
     }
 }
 

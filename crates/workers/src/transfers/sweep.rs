@@ -125,8 +125,15 @@ impl Transfers {
     async fn delete_copy(&self, copy: &RemoteCopy) -> Result<u128, TierError> {
         let failed = |reason| Operation::Delete.failed(copy, reason);
         let series = self.tiers.series(copy).map_err(failed)?;
-        series.delete().await.map_err(failed)?;
+        let space = series.delete().await.map_err(failed)?;
         let health = &self.tiers.health;
+        if space == cairn_s3_client::Space::Kept {
+            let cause = io::Error::other("a lock or a lacking permission keeps them");
+            let now = self.meta.clock().monotonic();
+            health.record_failure(&copy.tier, Operation::Purge, &cause, now);
+        } else {
+            health.record_success(&copy.tier, Operation::Purge);
+        }
         health.record_success(&copy.tier, Operation::Delete);
         let labels = [("tier", copy.tier.as_str())];
         self.metrics
