@@ -43,6 +43,8 @@ pub struct RestoreState {
 pub struct RestorePlan {
     /// Path or URL of the backup's place.
     pub source: String,
+    /// Absolute path of the file with the CA of that place's server; empty for those of the system.
+    pub ca_file: String,
     /// Name of the point's history.
     pub history_ms: u64,
     /// Number of the point.

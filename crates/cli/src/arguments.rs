@@ -661,6 +661,10 @@ pub struct FullRestoreArguments {
     /// Your copy of the master key [default: `cluster.master_key_file`].
     #[arg(long, value_name = "FILE")]
     pub master_key_file: Option<PathBuf>,
+    /// PEM file with the private CA of the bucket's server. The restored store goes on using it, so all its metadata
+    /// nodes need the file at this path [default: `backup.ca_file`].
+    #[arg(long, value_name = "FILE")]
+    pub ca_file: Option<PathBuf>,
     /// Configuration file of the new server, or of a metadata node of the new cluster.
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,

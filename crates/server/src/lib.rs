@@ -31,6 +31,7 @@ use cairn_cli::manual;
 use cairn_cli::operator::{self, ServerCommands};
 use cairn_config::Role;
 use cairn_single_server::{recover, service, start, test_controls};
+use cairn_startup::restore::with_ca_option;
 use cairn_startup::system::umask;
 
 pub use roles::RoleSetup;
@@ -74,7 +75,7 @@ pub fn run(commit: Option<&str>) -> ExitCode {
             exit_with(recovered.unwrap_or_else(|error| print_error(&error, arguments.json)))
         }
         Command::Salvage(salvage) => exit(restore::salvage(salvage)),
-        Command::Restore(arguments) => exit(restore::everything(arguments)),
+        Command::Restore(arguments) => exit(restore::everything(arguments).map_err(with_ca_option)),
         Command::Setup(setup) => service::set_up(setup).map(|()| ExitCode::SUCCESS),
         Command::Healthcheck(console) => operator::healthcheck(console),
         Command::Admin(admin) => operator::admin(admin, &SERVER_COMMANDS),

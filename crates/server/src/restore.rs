@@ -43,6 +43,9 @@ pub(super) fn everything(arguments: &FullRestoreArguments) -> Result<()> {
     if let Some(file) = &arguments.master_key_file {
         config.cluster.master_key_file.clone_from(file);
     }
+    if let Some(file) = &arguments.ca_file {
+        config.backup.ca_file.clone_from(file);
+    }
     if arguments.list || !arguments.directories.is_empty() || config.cluster.members.is_empty() {
         return cairn_single_server::restore::run(arguments, config, &environment);
     }

@@ -4,13 +4,14 @@
 //!
 //! 1. `server` finds the service, or the server that the arguments describe. If that runs, its `symptoms` show whether
 //!    it has to stop.
-//! 2. For a stopped server, `examination` collects the `facts`, with `keys`, `place` and `new_disks`. `choice` selects
-//!    the way, and `wording` describes it.
+//! 2. For a stopped server, `examination` collects the `facts`, with `keys`, `place`, `ca_file` and `new_disks`.
+//!    `choice` selects the way, and `wording` describes it.
 //! 3. `rebuild` or `restoring` changes the files, and a `private_start` shows that the server runs.
 //! 4. `ending` replaces lost disks, and settles whether the store is the real one. A cluster has only this step.
 //!
 //! `dialog` prints, and reads the answers. There is no journal: each step leaves a state that the next examination recognizes.
 
+mod ca_file;
 mod choice;
 mod dialog;
 mod ending;
@@ -31,7 +32,7 @@ use cairn_admin::keys::SavedMasterKeys;
 use cairn_backup::points;
 use cairn_cli::arguments::RecoverArguments;
 use cairn_cli::operator::block_on;
-use cairn_startup::restore::print_list;
+use cairn_startup::restore::{print_list, with_ca_option};
 
 use self::choice::{Way, Wishes};
 use self::dialog::{Dialog, Need};
@@ -55,7 +56,7 @@ pub fn run(arguments: &RecoverArguments) -> Result<u8> {
     );
     let mut dialog = Dialog::new(arguments);
     match Server::find(arguments)? {
-        Some(server) if arguments.list => return list(&server).map(|()| 0),
+        Some(server) if arguments.list => return list(&server).map(|()| 0).map_err(with_ca_option),
         Some(server) => {
             if let Err(error) = recover(&server, &mut dialog) {
                 dialog.print_needs()?;

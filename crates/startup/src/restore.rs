@@ -41,14 +41,33 @@ pub fn source(
     let location = backup::location(section)?;
     let location =
         location.context("name the place of the backup with --from or backup.destination")?;
+    let ca_file = if section.ca_file.as_os_str().is_empty() {
+        String::new()
+    } else {
+        std::path::absolute(&section.ca_file)?.display().to_string()
+    };
     Ok(RestoreSource {
         store: location.open(),
         place: section.place().to_owned(),
+        ca_file,
         keys: keys.clone(),
         point: point.filter(|name| *name != LATEST).map(str::to_owned),
         pinned_retention: config.is_set(RETENTION).then(|| section.retention.get()),
         show,
     })
+}
+
+/// Rewords the remedies about a private CA, which name a setting, for the commands that have an option instead.
+pub fn with_ca_option(error: anyhow::Error) -> anyhow::Error {
+    let text = format!("{error:#}");
+    let reworded = text
+        .replace("into ca_file", "into a file, and name that with --ca-file")
+        .replace("set backup.ca_file to", "give --ca-file");
+    if reworded == text {
+        error
+    } else {
+        anyhow::Error::msg(reworded)
+    }
 }
 
 /// Prints a line of `cairn restore`.
@@ -125,9 +144,12 @@ impl Clients {
             engine: Engine::new(parts, engine_config),
             keys: keys.cloned(),
             configured_place: section.place().to_owned(),
-            open_place: Box::new(move |place: &str| {
+            open_place: Box::new(move |place: &str, ca_file: &str| {
                 let mut section = section.clone();
                 section.set_place(place.to_owned());
+                if section.ca_file.as_os_str().is_empty() {
+                    section.ca_file = ca_file.into();
+                }
                 let location = backup::location(&section)?;
                 Ok(location.context("the place has no name")?.open())
             }),

@@ -47,8 +47,9 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from
 /// Maximum number of characters of an obstacle.
 const OBSTACLE_LEN_MAX: usize = 1000;
 
-/// Function that opens the place with a path or URL, with the credentials of this process. May block briefly.
-pub type OpenPlace = Box<dyn Fn(&str) -> Result<Arc<dyn BackupStore>> + Send + Sync>;
+/// Function that opens the place with a path or URL, with the credentials of this process. The second argument is
+/// `RestorePlan::ca_file`. May block briefly.
+pub type OpenPlace = Box<dyn Fn(&str, &str) -> Result<Arc<dyn BackupStore>> + Send + Sync>;
 
 /// Writer of the blobs of the restore that the metadata has a plan for.
 pub struct RestoreJob {
@@ -176,7 +177,7 @@ impl RestoreJob {
                             deleted, restore another one into empty directories";
         let keys = self.keys.as_ref();
         let keys = keys.context("this process has no master key: set cluster.master_key_file")?;
-        let store = (self.open_place)(place)?;
+        let store = (self.open_place)(place, &plan.ca_file)?;
         let cluster = self.topology.current().topology().cluster;
         let mut archives = Archive::find(&store, keys).await?;
         archives.retain(|one| one.cluster == cluster && one.history_ms == plan.history_ms);

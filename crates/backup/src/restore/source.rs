@@ -19,6 +19,8 @@ pub struct RestoreSource {
     pub store: Arc<dyn BackupStore>,
     /// Path or URL of the place, in the form of `backup.destination`.
     pub place: String,
+    /// Absolute path of the file with the CA of the place's server; empty for those of the system.
+    pub ca_file: String,
     /// Master keys of the original.
     pub keys: KeyRing,
     /// Number or time of the point; `None` for the newest one.
@@ -68,6 +70,7 @@ impl RestoreSource {
         let draft = open.restore_metadata(target).await?;
         let plan = RestorePlan {
             source: self.place.clone(),
+            ca_file: self.ca_file.clone(),
             history_ms: archive.history_ms,
             point: point.number,
             time_ms: point.time_ms,

@@ -42,6 +42,7 @@ async fn point_comes_back_on_new_disks_as_a_quiet_store() {
     let source = RestoreSource {
         store: Location::Directory(place.path().to_owned()).open(),
         place: place.path().display().to_string(),
+        ca_file: String::new(),
         keys: keys.clone(),
         point: None,
         pinned_retention: None,
@@ -61,7 +62,7 @@ async fn point_comes_back_on_new_disks_as_a_quiet_store() {
         engine: server.engine.clone(),
         keys: Some(keys),
         configured_place: String::new(),
-        open_place: Box::new(|path: &str| Ok(Location::Directory(path.into()).open())),
+        open_place: Box::new(|path: &str, _: &str| Ok(Location::Directory(path.into()).open())),
         tiers: std::collections::BTreeMap::new(),
     };
     let with_wrong_key = job(KeyRing::new(vec![MasterKey::generate()]));

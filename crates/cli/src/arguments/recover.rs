@@ -78,6 +78,9 @@ pub struct RecoverArguments {
     /// File with the secret key for that bucket.
     #[arg(long, value_name = "FILE", help_heading = BACKUP)]
     pub secret_key_file: Option<PathBuf>,
+    /// PEM file with the CA of that server, if it is a private one. The restored store goes on using it.
+    #[arg(long, value_name = "FILE", help_heading = BACKUP)]
+    pub ca_file: Option<PathBuf>,
 }
 
 const ANSWERS: &str = "Answers and output";

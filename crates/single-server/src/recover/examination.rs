@@ -237,10 +237,7 @@ impl Examination {
                 place,
                 point,
             }),
-            Err(error) if place.starts_with('/') => Lookup::Failed(format!("{error:#}")),
-            Err(error) => Lookup::Failed(format!(
-                "{error:#} (a bucket needs --endpoint, --access-key and --secret-key-file)"
-            )),
+            Err(error) => Lookup::Failed(self.place.explain(server, error)),
         }
     }
 }

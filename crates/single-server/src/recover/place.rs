@@ -1,5 +1,7 @@
 //! Place of the backup of everything, from the arguments, the settings of the server, or those in its metadata.
 
+use std::path::PathBuf;
+
 use anyhow::Result;
 use cairn_backup::restore::RestoreSource;
 use cairn_config::Config;
@@ -18,6 +20,8 @@ pub(super) struct Place {
     endpoint: Option<String>,
     region: Option<String>,
     access_key: Option<String>,
+    /// Absolute path.
+    ca_file: Option<PathBuf>,
 }
 
 impl Place {
@@ -34,6 +38,7 @@ impl Place {
             endpoint: arguments.endpoint.clone(),
             region: arguments.region.clone(),
             access_key: arguments.access_key.clone(),
+            ca_file: server.ca_file.as_ref().map(|file| file.path().to_owned()),
         })
     }
 
@@ -45,6 +50,7 @@ impl Place {
             endpoint: read("endpoint"),
             region: read("region"),
             access_key: read("access_key"),
+            ca_file: read("ca_file").map(PathBuf::from),
         }
     }
 
@@ -58,6 +64,7 @@ impl Place {
             endpoint: self.endpoint.or(other.endpoint),
             region: self.region.or(other.region),
             access_key: self.access_key.or(other.access_key),
+            ca_file: self.ca_file.or(other.ca_file),
         }
     }
 
@@ -77,10 +84,35 @@ impl Place {
                 setting.clone_from(value);
             }
         }
+        if let Some(file) = &self.ca_file {
+            section.ca_file.clone_from(file);
+        }
         if let Some(key) = &server.secret_key {
             section.set_secret_key(key.clone());
         }
         config
+    }
+
+    /// Describes a failure to read the backup at this place, with the options that a bucket still lacks.
+    pub(super) fn explain(&self, server: &Server<'_>, error: anyhow::Error) -> String {
+        let error = restore::with_ca_option(error);
+        let section = self.config(server).backup;
+        let is_empty = |file: &PathBuf| file.as_os_str().is_empty();
+        let needs_keys =
+            is_empty(&section.credentials_file) && is_empty(&section.web_identity_token_file);
+        let lacks_secret = section.secret_key.get().is_none() && is_empty(&section.secret_key_file);
+        let options = [
+            ("--endpoint", section.endpoint.is_empty()),
+            ("--access-key", needs_keys && section.access_key.is_empty()),
+            ("--secret-key-file", needs_keys && lacks_secret),
+        ];
+        let lacking = options.into_iter().filter(|(_, is_lacking)| *is_lacking);
+        let lacking: Vec<_> = lacking.map(|(option, _)| option).collect();
+        if lacking.is_empty() || section.place().starts_with('/') {
+            format!("{error:#}")
+        } else {
+            format!("{error:#} (a bucket needs {})", lacking.join(" and "))
+        }
     }
 
     /// Returns the backup at this place. Does not access the place.

@@ -99,6 +99,9 @@ pub(super) fn run(
     for directory in &all {
         server.create_directory(directory)?;
     }
+    if let Some(file) = &server.ca_file {
+        file.keep();
+    }
     let mut restored = server.act(|| order.carry_out(server, &examination.keys));
     if is_continued {
         restored = restored.context(NEEDS_SAME_KEYS);

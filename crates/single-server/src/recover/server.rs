@@ -22,6 +22,7 @@ use cairn_storage::disk::posix::{DirectoryError, PosixDisk};
 use cairn_types::mode::Mode;
 use rustix::process::geteuid;
 
+use super::ca_file::CaFile;
 use crate::directories::ellipsis::expand_all;
 use crate::directories::{DISK, with_added};
 use crate::service::admin::{LocalAdmin, OwnProgram};
@@ -51,6 +52,8 @@ pub(super) struct Server<'a> {
     pub(super) key_copy: Option<Vec<MasterKey>>,
     /// Secret key for the bucket of the backup.
     pub(super) secret_key: Option<String>,
+    /// Private CA of that bucket's server.
+    pub(super) ca_file: Option<CaFile>,
 }
 
 /// State of the server's process.
@@ -117,8 +120,10 @@ impl<'a> Server<'a> {
         let mut config = settings.effective;
         config.set_mode(Mode::Serve)?;
         let copy = arguments.server.master_key_file.as_deref();
+        let copy_ca = |file: &Path| CaFile::copied(file, Path::new(CONFIG_FILE));
         Ok(Self {
             user: Some(ServiceUser::find_or_create()?),
+            ca_file: arguments.ca_file.as_deref().map(copy_ca).transpose()?,
             key_copy: copy.map(read_key_file).transpose()?,
             ..Self::new(
                 arguments,
@@ -157,6 +162,7 @@ impl<'a> Server<'a> {
             file,
             user: None,
             key_copy: None,
+            ca_file: arguments.ca_file.as_deref().map(CaFile::named).transpose()?,
             secret_key: arguments
                 .secret_key_file
                 .as_deref()
