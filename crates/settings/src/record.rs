@@ -127,6 +127,16 @@ impl Record {
         }
     }
 
+    /// Replaces the original's `backup.ca_file` by the file with which a restore has read the same place.
+    pub(crate) fn keep_ca_of_restore(&mut self, source: &str, ca_file: String) {
+        let name = "backup.destination";
+        let destination = self.entries.get(name).and_then(|entry| entry.text.as_ref());
+        if !ca_file.is_empty() && destination.is_some_and(|own| is_same(name, own, source)) {
+            let entry = Entry::new(ca_file, false);
+            self.entries.insert("backup.ca_file".to_owned(), entry);
+        }
+    }
+
     /// Returns the record as it applies to a process with these pins. `is_alone` is true for a single server.
     pub(crate) fn seen_with(&self, area: Area, pins: &Values, is_alone: bool) -> Self {
         let mut seen = self.clone();
@@ -192,6 +202,20 @@ mod tests {
         pairs
             .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
             .collect()
+    }
+
+    #[test]
+    fn ca_of_a_restore_applies_only_to_the_same_place() {
+        for (source, ca_file, expected) in [
+            ("s3://b/", "/new", "/new"),
+            ("s3://b", "", "/old"),
+            ("s3://copy", "/new", "/old"),
+        ] {
+            let mut record = agreed(&[(DESTINATION, "s3://b"), ("backup.ca_file", "/old")]);
+            record.keep_ca_of_restore(source, ca_file.to_owned());
+            let kept = record.readable_values(Area::Backup);
+            assert_eq!(kept["backup.ca_file"], expected, "{source}");
+        }
     }
 
     fn agreed(pins: &[(&str, &str)]) -> Record {
