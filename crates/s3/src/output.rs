@@ -5,6 +5,7 @@
 mod attributes;
 mod buckets;
 mod list_objects;
+mod listed_metadata;
 mod multipart;
 mod object;
 mod restore;
@@ -24,6 +25,7 @@ pub use buckets::{
     bucket_location,
 };
 pub use list_objects::{ListObjectsOutput, ListObjectsV2Output, ListUploadsOutput};
+pub use listed_metadata::ListedMetadata;
 pub use multipart::{
     CompleteUploadOutput, ListPartsOutput, part_copied, part_stored, upload_aborted, upload_created,
 };

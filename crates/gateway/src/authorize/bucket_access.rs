@@ -5,6 +5,7 @@ mod again;
 mod effective;
 mod import;
 mod key_use;
+mod listed;
 mod new_key;
 mod prefix;
 mod rates;

@@ -47,10 +47,17 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         )
     })
     .await?;
+    let metadata = context
+        .bucket_access()?
+        .listed_metadata(&context.route.query, &page.value.versions, |row| {
+            (&row.key, Some(NamedVersion::of(row.version, row.is_null)))
+        })
+        .await?;
     let owners = page.value.versions.iter().flat_map(|row| &row.owner);
     let next = page.value.next.as_ref();
     let output = ListVersionsOutput {
         restores,
+        metadata,
         input,
         owners: context.row_owners(owners)?,
         versions: &page.value.versions,

@@ -51,7 +51,12 @@ pub(super) async fn serve_v2(context: OperationContext<'_>) -> OperationResult {
         limit: input.limit,
     };
     let (page, owners) = list(context, &query).await?;
+    let metadata = context
+        .bucket_access()?
+        .listed_metadata(&context.route.query, &page.value.objects, |row| (&row.key, None))
+        .await?;
     let output = ListObjectsV2Output {
+        metadata,
         restores: listed_restores(context, &page.value.objects, |row| {
             (&row.key, None, row.storage_class)
         })

@@ -5,6 +5,7 @@ use cairn_types::id::UploadId;
 use cairn_types::namespace::data::{ListedObject, ListedUpload};
 use http::Response;
 
+use super::listed_metadata::{ListedMetadata, write_metadata};
 use super::restore::{RestoreStatus, write_restore};
 use super::{Owners, document};
 use crate::date::format_iso8601_seconds;
@@ -42,6 +43,8 @@ pub struct ListObjectsV2Output<'a> {
     pub objects: &'a [ListedObject],
     /// Restores of the rows, in their order; empty unless requested.
     pub restores: Vec<Option<RestoreStatus>>,
+    /// Metadata of the rows, in their order; empty unless requested.
+    pub metadata: Vec<ListedMetadata>,
     /// Common prefixes in ascending order.
     pub common_prefixes: &'a [String],
     /// Key or common prefix after which the next page starts, or `None` on the last page.
@@ -88,6 +91,7 @@ impl ListObjectsOutput<'_> {
                 restore,
                 input.encoding,
                 Some(&self.owners),
+                None,
             );
         }
         write_prefixes(&mut xml, self.common_prefixes, input.encoding);
@@ -121,7 +125,8 @@ impl ListObjectsV2Output<'_> {
         let owners = input.includes_owner.then_some(&self.owners);
         for (at, object) in self.objects.iter().enumerate() {
             let restore = self.restores.get(at).copied().flatten();
-            write_object(&mut xml, object, restore, input.encoding, owners);
+            let metadata = self.metadata.get(at);
+            write_object(&mut xml, object, restore, input.encoding, owners, metadata);
         }
         write_prefixes(&mut xml, self.common_prefixes, input.encoding);
         document(xml)
@@ -175,6 +180,7 @@ fn write_object(
     restore: Option<RestoreStatus>,
     encoding: KeyEncoding,
     owners: Option<&Owners>,
+    metadata: Option<&ListedMetadata>,
 ) {
     xml.open("Contents");
     xml.text("Key", &encoding.text(object.key.as_str()));
@@ -195,6 +201,7 @@ fn write_object(
     }
     xml.text("StorageClass", object.storage_class.name());
     write_restore(xml, restore);
+    write_metadata(xml, metadata);
     xml.close("Contents");
 }
 

@@ -21,7 +21,7 @@ use crate::input::{ReadObjectInput, ReadPlan, kind_name};
 use crate::xml::writer::XmlWriter;
 
 /// `Content-Type` of objects that were stored without one.
-const DEFAULT_TYPE: &str = "binary/octet-stream";
+pub(super) const DEFAULT_TYPE: &str = "binary/octet-stream";
 
 /// Room for the headers of a response about an object, including those that the gateway adds later.
 const USUAL_HEADER_COUNT: usize = 16;

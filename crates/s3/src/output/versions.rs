@@ -7,6 +7,7 @@ use cairn_types::version::{NamedVersion, Versioning};
 use http::{HeaderMap, HeaderName, HeaderValue, Response};
 
 use super::list_objects::{write_list_parameters, write_prefixes};
+use super::listed_metadata::{ListedMetadata, write_metadata};
 use super::restore::{RestoreStatus, write_restore};
 use super::{Owners, document, set};
 use crate::date::{format_iso8601, format_iso8601_seconds};
@@ -28,6 +29,8 @@ pub struct ListVersionsOutput<'a> {
     pub versions: &'a [ListedVersion],
     /// Restores of the rows, in their order; empty unless requested.
     pub restores: Vec<Option<RestoreStatus>>,
+    /// Metadata of the rows, in their order; empty unless requested.
+    pub metadata: Vec<ListedMetadata>,
     /// Common prefixes in ascending order.
     pub common_prefixes: &'a [String],
     /// Key marker and version marker of the next page, or `None` on the last page.
@@ -70,7 +73,8 @@ impl ListVersionsOutput<'_> {
         xml.value("IsTruncated", &self.next.is_some());
         for (at, version) in self.versions.iter().enumerate() {
             let restore = self.restores.get(at).copied().flatten();
-            write_version(&mut xml, version, restore, input.encoding, &self.owners);
+            let metadata = self.metadata.get(at);
+            write_version(&mut xml, version, restore, input.encoding, &self.owners, metadata);
         }
         write_prefixes(&mut xml, self.common_prefixes, input.encoding);
         document(xml)
@@ -146,6 +150,7 @@ fn write_version(
     restore: Option<RestoreStatus>,
     encoding: KeyEncoding,
     owners: &Owners,
+    metadata: Option<&ListedMetadata>,
 ) {
     let element = match listed.object {
         Some(_) => "Version",
@@ -181,5 +186,6 @@ fn write_version(
         .of(listed.owner.as_ref())
         .write_as_owner(xml, owners.dialect);
     write_restore(xml, restore);
+    write_metadata(xml, metadata);
     xml.close(element);
 }
