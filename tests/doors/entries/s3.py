@@ -8,7 +8,7 @@ from urllib.parse import quote
 from xml.sax.saxutils import escape
 
 from client import Refused, Reply, Request, content_md5, receive
-from visit import CONTENT, LARGE_KEY, Attempt, Visit
+from visit import CONTENT, LARGE_KEY, NOTE, Attempt, Visit
 from waiting import wait_until
 
 TAGS = "<Tagging><TagSet><Tag><Key>class</Key><Value>secret</Value></Tag></TagSet></Tagging>"
@@ -43,6 +43,32 @@ def listing(visit: Visit) -> Attempt:
 
 def list_versions(visit: Visit) -> Attempt:
     return visit.client.request("GET", visit.name, {"versions": "", "prefix": visit.source_folder}).send
+
+
+def read_tags(visit: Visit) -> Attempt:
+    return visit.client.request("GET", visit.path(visit.source), {"tagging": ""}).send
+
+
+def listing_with(visit: Visit, kind: dict[str, str], shown: str) -> Attempt:
+    request = visit.client.request("GET", visit.name, kind | {"prefix": visit.source_folder, "metadata": "true"})
+
+    def attempt() -> None:
+        if shown.encode() not in request.send().body:
+            raise Refused("the listing leaves it out")
+
+    return attempt
+
+
+def listed_metadata(visit: Visit) -> Attempt:
+    return listing_with(visit, {"list-type": "2"}, NOTE)
+
+
+def listed_tags(visit: Visit) -> Attempt:
+    return listing_with(visit, {"list-type": "2"}, "class=secret")
+
+
+def listed_version_metadata(visit: Visit) -> Attempt:
+    return listing_with(visit, {"versions": ""}, NOTE)
 
 
 def write(visit: Visit) -> Attempt:
