@@ -9,7 +9,7 @@ use cairn_admin_api::status::ConsumerStatus;
 use cairn_cluster_client::{
     AllGroups, Buckets, QueryError, Quotas, RepeatedQueries, TopologyCache,
 };
-use cairn_identity::Topic;
+use cairn_identity::{Topic, owner_name};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, WatchedGroups};
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Tasks};
@@ -69,6 +69,7 @@ pub fn start(buckets: Buckets, topology: TopologyCache, metrics: Metrics, tasks:
 async fn follow_usage(buckets: Buckets, topology: TopologyCache, metrics: Metrics) {
     let mut exported = BTreeSet::new();
     let mut owners = BTreeMap::new();
+    let root = CanonicalId::of_root(topology.current().topology().cluster);
     let groups = AllGroups::new(buckets.meta(), topology);
     let mut job = Job::new(
         "measure buckets",
@@ -86,7 +87,7 @@ async fn follow_usage(buckets: Buckets, topology: TopologyCache, metrics: Metric
             tracing::debug!(%error, "failed to list the buckets for their metrics");
         }
         if let Err(error) = run
-            .perform(update_owners(&buckets, &metrics, &mut owners))
+            .perform(update_owners(&buckets, &metrics, &root, &mut owners))
             .await
         {
             tracing::debug!(%error, "failed to list the quotas for their metrics");
@@ -140,20 +141,21 @@ async fn update_buckets(
 async fn update_owners(
     buckets: &Buckets,
     metrics: &Metrics,
+    root: &CanonicalId,
     exported: &mut BTreeMap<CanonicalId, Quota>,
 ) -> Result<(), QueryError> {
     let all = quotas::all(buckets).await?.into_iter();
     let limited = all.filter(|(_, quota)| quota.limits_usage());
     let previous = std::mem::replace(exported, limited.take(OWNERS_MAX).collect());
     for gone in previous.keys().filter(|id| !exported.contains_key(id)) {
-        set_owner(metrics, gone, [None; 4]);
+        set_owner(metrics, owner_name(gone, root), [None; 4]);
     }
     let quotas = Quotas::new(buckets.clone());
     for (owner, quota) in exported {
         match quotas.charged_usage(owner).await {
             Ok(usage) => set_owner(
                 metrics,
-                owner,
+                owner_name(owner, root),
                 [
                     Some(usage.bytes),
                     Some(usage.objects),
@@ -168,8 +170,8 @@ async fn update_owners(
     Ok(())
 }
 
-fn set_owner(metrics: &Metrics, owner: &CanonicalId, values: [Option<u64>; 4]) {
-    let labels = [("owner", owner.as_str())];
+fn set_owner(metrics: &Metrics, owner: &str, values: [Option<u64>; 4]) {
+    let labels = [("owner", owner)];
     for (gauge, value) in OWNER_GAUGES.into_iter().zip(values) {
         if let Some(value) = value {
             metrics.gauge(gauge, &labels).set(gauge_value(value));

@@ -309,6 +309,7 @@ impl Gateway {
         let counts_all = config.counts_all_usage;
         let usage = UsageMetrics::new(
             counts_all,
+            identities.root_id().clone(),
             Arc::clone(&authorizer),
             engine.clone(),
             &metrics,

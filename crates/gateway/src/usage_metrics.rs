@@ -3,6 +3,7 @@
 //!
 //! A subject gets its series with its first request at this gateway, and loses them soon after its deletion.
 
+mod shares;
 mod table;
 
 use std::collections::BTreeSet;
@@ -11,7 +12,7 @@ use std::time::Duration;
 
 use cairn_cluster_client::{AllGroups, TopologyCache};
 use cairn_engine::Engine;
-use cairn_identity::managed;
+use cairn_identity::{DEFAULT_ACCOUNT, managed, owner_name};
 use cairn_policy::{CanonicalId, Identity};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_runtime::{Metrics, Tasks};
@@ -19,6 +20,7 @@ use cairn_s3::code::Code;
 use cairn_s3::route::RequestTarget;
 use cairn_types::name::{BucketName, ObjectKey};
 
+use self::shares::Claimant;
 pub(crate) use self::table::RequestUsage;
 use self::table::{SubjectKind, UsageTable};
 use crate::api_error::ApiError;
@@ -36,6 +38,8 @@ const BUCKET_INTERVAL: Duration = Duration::from_millis(50);
 pub(crate) struct UsageMetrics {
     /// Whether all buckets and owners are counted.
     counts_all: bool,
+    /// Id of the root user, which owns the default account.
+    root: CanonicalId,
     buckets: UsageTable,
     owners: UsageTable,
     filters: UsageTable,
@@ -72,12 +76,14 @@ impl Gateway {
 impl UsageMetrics {
     pub(crate) fn new(
         counts_all: bool,
+        root: CanonicalId,
         authorizer: Arc<Authorizer>,
         engine: Engine,
         metrics: &Metrics,
     ) -> Self {
         Self {
             counts_all,
+            root,
             buckets: UsageTable::new(SubjectKind::Bucket, metrics.clone()),
             owners: UsageTable::new(SubjectKind::Owner, metrics.clone()),
             filters: UsageTable::new(SubjectKind::Filter, metrics.clone()),
@@ -91,27 +97,31 @@ impl UsageMetrics {
         if self.counts_all {
             let namespace = managed::charged_owner(signer);
             let owner = namespace.as_ref().unwrap_or(&signer.id);
-            self.owners.count([owner.as_str(), ""], owner, usage);
+            let labels = [owner_name(owner, &self.root), ""];
+            self.owners.count(labels, Claimant { owner, user: "" }, usage);
         }
     }
 
-    /// Counts a request for `target`, whose bucket has these rules.
+    /// Counts a request for `target`, whose bucket has these rules. `user` is the name of the signer, or empty.
     pub(crate) fn count_for_bucket(
         &self,
         target: &RequestTarget,
         rules: &BucketRules,
+        user: &str,
         usage: RequestUsage,
     ) {
         let Some(bucket) = target.bucket().map(BucketName::as_str) else {
             return;
         };
+        let owner = &rules.owner;
+        let claimant = Claimant { owner, user };
         if self.counts_all {
-            self.buckets.count([bucket, ""], &rules.owner, usage);
+            self.buckets.count([bucket, ""], claimant, usage);
         }
         let key = target.key().map(ObjectKey::as_str);
         for filter in rules.metrics.iter().filter(|filter| filter.selects(key)) {
             self.filters
-                .count([bucket, &filter.id], &rules.owner, usage);
+                .count([bucket, &filter.id], claimant, usage);
         }
     }
 
@@ -149,11 +159,9 @@ impl UsageMetrics {
             return Ok(());
         }
         let directory = identities.service.refresh().await?;
-        let exists = |id: CanonicalId| {
-            id == *identities.root_id() || directory.accounts().account(&id).is_some()
-        };
+        let exists = |id: CanonicalId| directory.accounts().account(&id).is_some();
         for [owner, _] in &owners {
-            if !CanonicalId::parse(owner).is_ok_and(exists) {
+            if owner != DEFAULT_ACCOUNT && !CanonicalId::parse(owner).is_ok_and(exists) {
                 self.owners.remove([owner, ""]);
             }
         }

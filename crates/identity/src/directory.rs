@@ -25,6 +25,15 @@ use table::{Counters, Tables};
 /// Number of the account whose root is the cluster's root user.
 pub const DEFAULT_ACCOUNT: &str = "000000000000";
 
+/// Returns the name of an owner in commands and metrics. Only the id of the `root` user is not its name.
+pub fn owner_name<'a>(owner: &'a CanonicalId, root: &CanonicalId) -> &'a str {
+    if owner == root {
+        DEFAULT_ACCOUNT
+    } else {
+        owner.as_str()
+    }
+}
+
 /// Account of the built-in managed policies.
 pub const AWS_ACCOUNT: &str = "aws";
 

@@ -33,7 +33,7 @@ mod topic;
 mod transaction;
 mod vacant_name;
 
-pub use directory::{AWS_ACCOUNT, DEFAULT_ACCOUNT, Directory, PolicyUsage};
+pub use directory::{AWS_ACCOUNT, DEFAULT_ACCOUNT, Directory, PolicyUsage, owner_name};
 pub use error::{IdentityError, LookupError};
 pub use key_pair::KeyPair;
 pub use limits::Limits;

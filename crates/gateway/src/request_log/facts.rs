@@ -156,7 +156,8 @@ impl RequestFacts {
             (None, None) => None,
         };
         if let Some(rules) = rules {
-            metrics.count_for_bucket(&self.target, &rules, usage);
+            let user = self.user().unwrap_or_default();
+            metrics.count_for_bucket(&self.target, &rules, &user, usage);
         }
     }
 

@@ -9,11 +9,7 @@ use cairn_runtime::metrics::Counter;
 use cairn_runtime::{Metrics, Mutex};
 use cairn_types::account::CanonicalId;
 
-/// Maximum number of subjects of one kind. Each has five series.
-const SUBJECTS_MAX: usize = 2_000;
-
-/// Maximum number of those subjects that belong to one owner, so that no owner takes the places of all others.
-const OWNER_SUBJECTS_MAX: usize = 500;
+use super::shares::{Claimant, Room, Shares};
 
 /// Values of a subject's labels. The second one is empty for a kind with one label.
 pub(super) type Labels<'a> = [&'a str; 2];
@@ -50,13 +46,14 @@ pub(super) struct UsageTable {
 struct Snapshot {
     /// Sorted by their labels.
     subjects: Vec<Arc<Subject>>,
-    /// Owner of each subject, sorted.
-    owners: Vec<CanonicalId>,
+    shares: Shares,
 }
 
 struct Subject {
     labels: [String; 2],
     owner: CanonicalId,
+    /// User whose request has opened the place.
+    user: String,
     /// In the order of `SERIES`.
     counters: [Counter; 5],
 }
@@ -99,13 +96,13 @@ impl UsageTable {
         }
     }
 
-    /// Counts a request for a subject of `owner`, or as uncounted if the subject is new and has no place.
-    pub(super) fn count(&self, labels: Labels<'_>, owner: &CanonicalId, usage: RequestUsage) {
+    /// Counts a request for a subject, or as uncounted if the subject is new and `claimant` gets no place.
+    pub(super) fn count(&self, labels: Labels<'_>, claimant: Claimant<'_>, usage: RequestUsage) {
         let snapshot = self.snapshot.load();
         if let Some(subject) = snapshot.get(labels) {
             subject.count(usage);
-        } else if snapshot.has_room(owner)
-            && let Some(subject) = self.add(labels, owner)
+        } else if snapshot.shares.room_for(claimant).is_some()
+            && let Some(subject) = self.add(labels, claimant)
         {
             subject.count(usage);
         } else {
@@ -126,33 +123,39 @@ impl UsageTable {
     pub(super) fn remove(&self, labels: Labels<'_>) {
         let _change = self.change.lock();
         let mut snapshot = Snapshot::clone(&self.snapshot.load());
-        let Ok(place) = snapshot.search(labels) else {
-            return;
-        };
-        let subject = snapshot.subjects.remove(place);
-        let place = snapshot.owners_before(&subject.owner);
-        snapshot.owners.remove(place);
+        self.remove_from(&mut snapshot, labels);
         self.snapshot.store(Arc::new(snapshot));
-        self.each_series(labels, Metrics::remove_counter);
     }
 
-    fn add(&self, labels: Labels<'_>, owner: &CanonicalId) -> Option<Arc<Subject>> {
+    fn remove_from(&self, snapshot: &mut Snapshot, labels: Labels<'_>) {
+        if let Ok(place) = snapshot.search(labels) {
+            let subject = snapshot.subjects.remove(place);
+            snapshot.shares.remove(subject.claimant());
+            self.each_series(labels, Metrics::remove_counter);
+        }
+    }
+
+    fn add(&self, labels: Labels<'_>, claimant: Claimant<'_>) -> Option<Arc<Subject>> {
         let _change = self.change.lock();
         let current = self.snapshot.load();
-        let place = match current.search(labels) {
-            Ok(place) => return current.subjects.get(place).cloned(),
-            Err(place) => current.has_room(owner).then_some(place)?,
-        };
+        if let Some(subject) = current.get(labels) {
+            return Some(Arc::clone(subject));
+        }
+        let room = current.shares.room_for(claimant)?;
+        let mut snapshot = Snapshot::clone(&current);
+        if let Room::TakenFrom(other) = room {
+            let least_used = current.least_used_by(other)?;
+            self.remove_from(&mut snapshot, least_used.labels());
+        }
         let subject = Arc::new(Subject {
             labels: labels.map(str::to_owned),
-            owner: owner.clone(),
+            owner: claimant.owner.clone(),
+            user: claimant.user.to_owned(),
             counters: self.each_series(labels, Metrics::counter),
         });
-        let mut snapshot = Snapshot::clone(&current);
+        let place = snapshot.search(labels).err()?;
         snapshot.subjects.insert(place, Arc::clone(&subject));
-        snapshot
-            .owners
-            .insert(current.owners_before(owner), owner.clone());
+        snapshot.shares.add(claimant);
         self.snapshot.store(Arc::new(snapshot));
         Some(subject)
     }
@@ -176,24 +179,32 @@ impl UsageTable {
 impl Snapshot {
     fn search(&self, labels: Labels<'_>) -> Result<usize, usize> {
         self.subjects
-            .binary_search_by(|subject| subject.labels.each_ref().map(String::as_str).cmp(&labels))
+            .binary_search_by(|subject| subject.labels().cmp(&labels))
     }
 
     fn get(&self, labels: Labels<'_>) -> Option<&Arc<Subject>> {
         self.subjects.get(self.search(labels).ok()?)
     }
 
-    fn owners_before(&self, owner: &CanonicalId) -> usize {
-        self.owners.partition_point(|other| other < owner)
-    }
-
-    fn has_room(&self, owner: &CanonicalId) -> bool {
-        let taken = self.owners.partition_point(|other| other <= owner) - self.owners_before(owner);
-        self.subjects.len() < SUBJECTS_MAX && taken < OWNER_SUBJECTS_MAX
+    fn least_used_by(&self, claimant: Claimant<'_>) -> Option<&Arc<Subject>> {
+        let subjects = self.subjects.iter();
+        let own = subjects.filter(|subject| subject.claimant() == claimant);
+        own.min_by_key(|subject| subject.counters.first().map(Counter::get))
     }
 }
 
 impl Subject {
+    fn labels(&self) -> Labels<'_> {
+        self.labels.each_ref().map(String::as_str)
+    }
+
+    fn claimant(&self) -> Claimant<'_> {
+        Claimant {
+            owner: &self.owner,
+            user: &self.user,
+        }
+    }
+
     fn count(&self, usage: RequestUsage) {
         let amounts = [
             1,
@@ -214,6 +225,7 @@ impl Subject {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::usage_metrics::shares::{OWNER_SUBJECTS_MAX, SUBJECTS_MAX};
 
     const USAGE: RequestUsage = RequestUsage {
         status: Some(404),
@@ -222,8 +234,12 @@ mod tests {
     };
 
     fn count(table: &UsageTable, owner: &str, filter: usize) {
-        let id = CanonicalId::parse(owner).unwrap();
-        table.count([owner, &filter.to_string()], &id, USAGE);
+        count_as(table, owner, "", [owner, &filter.to_string()]);
+    }
+
+    fn count_as(table: &UsageTable, owner: &str, user: &str, labels: Labels<'_>) {
+        let owner = &CanonicalId::parse(owner).unwrap();
+        table.count(labels, Claimant { owner, user }, USAGE);
     }
 
     #[test]
@@ -235,9 +251,8 @@ mod tests {
         ] {
             let metrics = Metrics::new();
             let table = UsageTable::new(kind, metrics.clone());
-            let owner = CanonicalId::parse("owner").unwrap();
-            table.count(values, &owner, USAGE);
-            table.count(values, &owner, USAGE);
+            count_as(&table, "owner", "", values);
+            count_as(&table, "owner", "", values);
             let text = metrics.render();
             for series in [
                 format!("requests_total{{{labels}}} 2\n"),
@@ -264,8 +279,10 @@ mod tests {
             }
         }
         count(&table, "e", 0);
-        assert_eq!(table.labels().len(), SUBJECTS_MAX);
-        let uncounted = "cairn_http_uncounted_requests_total{kind=\"filter\"} 5\n";
+        let labels = table.labels();
+        assert_eq!(labels.len(), SUBJECTS_MAX);
+        assert!(labels.contains(&["e", "0"].map(str::to_owned)));
+        let uncounted = "cairn_http_uncounted_requests_total{kind=\"filter\"} 4\n";
         assert!(metrics.render().contains(uncounted));
 
         table.remove(["a", "7"]);
@@ -274,5 +291,23 @@ mod tests {
         let labels = table.labels();
         assert!(labels.contains(&["a", "500"].map(str::to_owned)));
         assert!(!labels.contains(&["b", "500"].map(str::to_owned)));
+    }
+
+    #[test]
+    fn user_who_has_filled_the_share_of_its_owner_yields_its_least_used_place() {
+        let table = UsageTable::new(SubjectKind::Filter, Metrics::new());
+        let fill = |first| {
+            for bucket in first..OWNER_SUBJECTS_MAX {
+                count_as(&table, "owner", "mia", [&bucket.to_string(), "all"]);
+            }
+        };
+        fill(0);
+        fill(1);
+        count_as(&table, "owner", "root", ["shop", "all"]);
+        fill(0);
+        let labels = table.labels();
+        assert_eq!(labels.len(), OWNER_SUBJECTS_MAX);
+        assert!(labels.contains(&["shop", "all"].map(str::to_owned)));
+        assert!(!labels.contains(&["0", "all"].map(str::to_owned)));
     }
 }
