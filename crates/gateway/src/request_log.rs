@@ -174,8 +174,10 @@ impl Recording {
         if self.logs.recorder.needs_headers() {
             facts.record.response_headers = facts::traced_headers(response.headers());
         }
-        // The response counts as aborted until its last byte is sent.
-        facts.record.is_aborted = facts.method != Method::HEAD && !response.body().is_end_stream();
+        // The response counts as aborted until its last byte is sent, unless it has no last byte.
+        let body = response.body();
+        facts.record.is_aborted =
+            facts.method != Method::HEAD && !body.is_end_stream() && !body.is_open_ended();
         if self.logs.audit.is_on() {
             facts.record.version = response.headers().get("x-amz-version-id").map(facts::text);
         }

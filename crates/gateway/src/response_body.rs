@@ -80,6 +80,11 @@ impl ResponseBody {
         Content::Unsized(Some(Box::pin(stream))).into()
     }
 
+    /// Whether the body is a stream such as one of events, which lasts until its client leaves.
+    pub(crate) fn is_open_ended(&self) -> bool {
+        self.pending_phase == Phase::Idle
+    }
+
     /// Slows a body of known length down. Does not call `pace` for an empty body. Call this before `guarded`, so that
     /// a denial ends the download after the current slice.
     #[must_use]
