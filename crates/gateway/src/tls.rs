@@ -11,8 +11,8 @@ use tokio_rustls::rustls::client::verify_server_name;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
-use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
-use tokio_rustls::rustls::{self, ServerConfig};
+use tokio_rustls::rustls::sign::{CertifiedKey, SigningKey, SingleCertAndKey};
+use tokio_rustls::rustls::{self, InconsistentKeys, ServerConfig};
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{StartHandshake, TlsAcceptor};
 
@@ -45,8 +45,22 @@ pub enum TlsError {
     /// The key file contains no private key, or a malformed one.
     #[error("the private key is not PEM: {0}")]
     Key(String),
-    /// The certificate file contains no certificate, or certificate and key do not match or use an
-    /// unsupported algorithm.
+    /// The key is protected by a passphrase.
+    #[error(
+        "the private key is encrypted with a passphrase: decrypt it with `openssl pkey -in KEY -out PLAIN`"
+    )]
+    EncryptedKey,
+    /// The key is damaged, or of an unsupported kind.
+    #[error(
+        "the private key is damaged, or is neither RSA of 2048 to 4096 bits, ECDSA on P-256 or P-384, nor Ed25519"
+    )]
+    UnsupportedKey,
+    /// The first certificate has another public key.
+    #[error(
+        "the private key does not belong to the first certificate, which must be the server's own"
+    )]
+    Mismatch,
+    /// The first certificate is malformed.
     #[error("the certificate and the private key cannot be used")]
     Unusable(#[from] rustls::Error),
 }
@@ -147,13 +161,18 @@ impl Certificate {
     pub fn parse(certificate: &[u8], key: &[u8]) -> Result<Self, TlsError> {
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificate).collect();
         let chain = chain.map_err(|error| TlsError::Certificate(error.to_string()))?;
-        let key =
-            PrivateKeyDer::from_pem_slice(key).map_err(|error| TlsError::Key(error.to_string()))?;
-        Ok(Self(Arc::new(CertifiedKey::from_der(
-            chain,
-            key,
-            &tls_algorithms(),
-        )?)))
+        if chain.is_empty() {
+            let reason = "the file has no CERTIFICATE section";
+            return Err(TlsError::Certificate(reason.to_owned()));
+        }
+        let certified = CertifiedKey::new(chain, signing_key(key)?);
+        match certified.keys_match() {
+            Err(rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => {
+                Err(TlsError::Mismatch)
+            }
+            Ok(()) | Err(rustls::Error::InconsistentKeys(_)) => Ok(Self(Arc::new(certified))),
+            Err(error) => Err(error.into()),
+        }
     }
 
     fn check_name(&self, name: &ServerName<'_>) -> Result<(), rustls::Error> {
@@ -196,6 +215,20 @@ impl ServerConfigs {
     }
 }
 
+fn signing_key(pem: &[u8]) -> Result<Arc<dyn SigningKey>, TlsError> {
+    let text = String::from_utf8_lossy(pem);
+    let marks = ["BEGIN ENCRYPTED PRIVATE KEY", "Proc-Type: 4,ENCRYPTED"];
+    let key = PrivateKeyDer::from_pem_slice(pem).map_err(|error| {
+        if marks.iter().any(|mark| text.contains(mark)) {
+            TlsError::EncryptedKey
+        } else {
+            TlsError::Key(error.to_string())
+        }
+    })?;
+    let loaded = tls_algorithms().key_provider.load_private_key(key);
+    loaded.map_err(|_| TlsError::UnsupportedKey)
+}
+
 /// Returns the encryption of a connection after its handshake.
 pub(crate) fn encryption<S>(stream: &TlsStream<S>) -> Encryption {
     Encryption::Tls(Some(version(stream)))
@@ -217,4 +250,24 @@ pub(crate) fn cipher_suite<S>(stream: &TlsStream<S>) -> Option<&'static str> {
 /// Whether the handshake has selected HTTP/2.
 pub(crate) fn is_http_2<S>(stream: &TlsStream<S>) -> bool {
     stream.get_ref().1.alpn_protocol() == Some(HTTP_2)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unusable_key_has_its_true_reason() {
+        let traditional = "Proc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\nAAAA";
+        for (label, body, reason) in [
+            ("ENCRYPTED PRIVATE KEY", "AAAA", "passphrase"),
+            ("RSA PRIVATE KEY", traditional, "passphrase"),
+            ("PRIVATE KEY", "AAAA", "P-256 or P-384"),
+            ("PUBLIC KEY", "AAAA", "not PEM"),
+        ] {
+            let pem = format!("-----BEGIN {label}-----\n{body}\n-----END {label}-----\n");
+            let error = signing_key(pem.as_bytes()).unwrap_err().to_string();
+            assert!(error.contains(reason), "{label}: {error}");
+        }
+    }
 }
