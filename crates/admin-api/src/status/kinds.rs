@@ -530,6 +530,12 @@ kinds! {
         cure: "Check its server, and `cairn admin config show`.",
         page: STORAGE_CLASSES,
     }
+    TierKeepsSpace = "tier-keeps-space", Warning, "Cold tier frees no space" {
+        meaning: "The bucket of a cold tier has versioning, and keeps the versions that Cairn deletes.",
+        consequence: "Deleted objects keep their space in the tier, and may be billed.",
+        cure: "Let the tier's key list and delete versions, or read a lifecycle rule that expires them.",
+        page: STORAGE_CLASSES,
+    }
     ConsumerFailing = "consumer-failing", Warning, "Delivery failing" {
         meaning: "Events, access logs or replicated objects cannot be delivered. They wait in the bucket's feed, which drops changes when it is full.",
         consequence: LATE_CHANGES,

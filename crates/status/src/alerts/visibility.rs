@@ -93,6 +93,7 @@ fn is_source_missing(status: &ClusterStatus, kind: FindingKind) -> bool {
         | Kind::RepairPaused
         | Kind::CollectorOff
         | Kind::TierFailing
+        | Kind::TierKeepsSpace
         | Kind::OtherCopy => status.repair.is_none(),
         Kind::QuietInUse => status.repair.is_none() || status.feeds.is_none(),
         Kind::PlaceMissing => status.repair.is_none() || status.has_finding(&[Kind::Quiet]),

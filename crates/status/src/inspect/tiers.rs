@@ -65,12 +65,10 @@ fn broken(tier: &str, cause: String) -> Finding {
 
 fn keeps_space(tier: &str) -> Finding {
     let cause = format!("deletions free no space in the versioned bucket of the cold tier {tier}");
-    let mut finding = FindingKind::TierFailing.about(tier, cause).cure(
+    FindingKind::TierKeepsSpace.about(tier, cause).cure(
         "give its key s3:ListBucketVersions and s3:DeleteObjectVersion; or give the bucket a lifecycle rule that expires \
          noncurrent versions, and the key s3:GetLifecycleConfiguration",
-    );
-    finding.warning = true;
-    finding
+    )
 }
 
 fn check_comparison(counts: &TierCounts) -> Option<Finding> {
