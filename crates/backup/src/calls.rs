@@ -27,7 +27,9 @@ pub(crate) async fn serve(schedule: &Schedule, call: BackupCall) -> Bytes {
             encode(&schedule.drills.step(site, &schedule.lookout, request).await)
         }
         BackupCall::Points(request) => encode(&promptly(points::list(site, request)).await),
-        BackupCall::ReviewPruning(request) => encode(&promptly(pruning::review(schedule, request)).await),
+        BackupCall::ReviewPruning(request) => {
+            encode(&promptly(pruning::review(schedule, request)).await)
+        }
         BackupCall::Prune(order) => encode(&pruning::order(schedule, order).await),
     }
 }

@@ -98,7 +98,8 @@ impl UsageMetrics {
             let namespace = managed::charged_owner(signer);
             let owner = namespace.as_ref().unwrap_or(&signer.id);
             let labels = [owner_name(owner, &self.root), ""];
-            self.owners.count(labels, Claimant { owner, user: "" }, usage);
+            self.owners
+                .count(labels, Claimant { owner, user: "" }, usage);
         }
     }
 
@@ -120,8 +121,7 @@ impl UsageMetrics {
         }
         let key = target.key().map(ObjectKey::as_str);
         for filter in rules.metrics.iter().filter(|filter| filter.selects(key)) {
-            self.filters
-                .count([bucket, &filter.id], claimant, usage);
+            self.filters.count([bucket, &filter.id], claimant, usage);
         }
     }
 

@@ -15,8 +15,8 @@ use http::request::Parts;
 use http::{HeaderValue, Method, header};
 
 use crate::{
-    ByteStream, Cause, Client, Credentials, Request, Response, Retries, Transport, UNSIGNED_PAYLOAD,
-    payload_hash,
+    ByteStream, Cause, Client, Credentials, Request, Response, Retries, Transport,
+    UNSIGNED_PAYLOAD, payload_hash,
 };
 
 /// Another S3 server, with the keys for it. Clones share their connections and their session.

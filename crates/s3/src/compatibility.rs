@@ -89,7 +89,7 @@ impl Compatibility {
         self.mode.serves_foreign_health_paths()
     }
 
-    /// Whether a bucket may be named like the start of a health path, and then hides that path.
+    /// Whether a bucket may be named like the start of a health path.
     pub const fn accepts_reserved_bucket_names(self) -> bool {
         self.mode.accepts_reserved_bucket_names()
     }

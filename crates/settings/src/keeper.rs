@@ -380,7 +380,9 @@ impl Keeper {
         let is_restored = history.cause == Some(Cause::Restored);
         if is_restored && history.began_ms != record.restored_ms {
             let restore = RestoreState::load(&records).await?;
-            let retention_ms = restore.as_ref().and_then(|restore| restore.plan.retention_ms);
+            let retention_ms = restore
+                .as_ref()
+                .and_then(|restore| restore.plan.retention_ms);
             let retention = retention_ms.map(|millis| Period::from_secs(millis / 1000));
             record.release_pins(history.began_ms, retention);
             if let Some(restore) = restore {

@@ -167,7 +167,7 @@ fn drop_in_mode_answers_as_the_set_up_tools_of_minio_expect() {
 }
 
 #[test]
-fn trace_hides_other_accounts_and_ends_with_the_right() {
+fn trace_hides_other_accounts_and_ends_with_the_right_or_its_client() {
     let (_scratch, server, root) = start();
     let other = server.add_account("other", "111122223333");
     let user = tracing_user(&root);
@@ -183,6 +183,25 @@ fn trace_hides_other_accounts_and_ends_with_the_right() {
     let lines = connection.read_rest("GET", head).unwrap().text();
     let is_hidden = |name| !lines.contains(name);
     assert!(is_hidden("/foreign") && is_hidden("/later"), "{lines}");
+
+    let mut left = Connection::connect(root.address);
+    left.send(&root.sign(request("GET trace")).head());
+    assert_eq!(left.read_head().unwrap().status, 200);
+    drop(left);
+    let outcomes = || {
+        let log = std::fs::read_to_string(server.options().home.join("audit")).unwrap_or_default();
+        let traces = log
+            .lines()
+            .filter(|line| line.contains("Trace") || line.contains("/trace"));
+        traces
+            .map(|line| line.contains("\"success\""))
+            .collect::<Vec<_>>()
+    };
+    assert!(
+        wait::until(TIMEOUT, || outcomes() == [true, true]),
+        "{:?}",
+        outcomes()
+    );
 }
 
 #[test]

@@ -113,7 +113,11 @@ fn setting_counts_all_buckets_and_owners_but_no_invented_names() {
     assert_eq!(buckets, ["one"]);
     let listed = server.root().send(Request::new("GET", "/")).body.len() as u64;
     let of_default = [("owner", "000000000000")];
-    let sent = || server.scrape().count("cairn_owner_sent_bytes_total", &of_default);
+    let sent = || {
+        server
+            .scrape()
+            .count("cairn_owner_sent_bytes_total", &of_default)
+    };
     assert!(wait::until(TIMEOUT, || sent() >= listed));
 
     account.send(Request::key("DELETE", "one", "a")).ok();

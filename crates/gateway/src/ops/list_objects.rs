@@ -53,7 +53,9 @@ pub(super) async fn serve_v2(context: OperationContext<'_>) -> OperationResult {
     let (page, owners) = list(context, &query).await?;
     let metadata = context
         .bucket_access()?
-        .listed_metadata(&context.route.query, &page.value.objects, |row| (&row.key, None))
+        .listed_metadata(&context.route.query, &page.value.objects, |row| {
+            (&row.key, None)
+        })
         .await?;
     let output = ListObjectsV2Output {
         metadata,

@@ -203,7 +203,7 @@ fn list_objects_v2_response_matches_s3() {
     let respond = |input: &ListObjectsV2Input| {
         let output = ListObjectsV2Output {
             restores: Vec::new(),
-metadata: Vec::new(),
+            metadata: Vec::new(),
             input,
             owners: owners(),
             objects: &objects,
@@ -610,7 +610,7 @@ fn list_versions_response_matches_s3() {
     let prefixes = ["ad/".to_owned()];
     let mut output = ListVersionsOutput {
         restores: Vec::new(),
-metadata: Vec::new(),
+        metadata: Vec::new(),
         input: &input,
         owners: owners(),
         versions: &versions,

@@ -74,7 +74,14 @@ impl ListVersionsOutput<'_> {
         for (at, version) in self.versions.iter().enumerate() {
             let restore = self.restores.get(at).copied().flatten();
             let metadata = self.metadata.get(at);
-            write_version(&mut xml, version, restore, input.encoding, &self.owners, metadata);
+            write_version(
+                &mut xml,
+                version,
+                restore,
+                input.encoding,
+                &self.owners,
+                metadata,
+            );
         }
         write_prefixes(&mut xml, self.common_prefixes, input.encoding);
         document(xml)

@@ -1,5 +1,7 @@
 //! File of `--ca-file`, at a path that the server can read during its restore and afterwards.
 
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -30,7 +32,9 @@ impl CaFile {
         let content = text::read_file(file, FILE_LEN_MAX);
         let content = content.with_context(|| format!("cannot read {}", file.display()))?;
         let path = neighbor.with_file_name(format!("backup-ca-{:08x}.pem", random::u32()));
-        let written = atomic_file::write(&path, 0o644, certificates_of(&content));
+        let written = atomic_file::write(&path, 0o644, certificates_of(&content))
+            // The command's umask is private.
+            .and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o644)));
         written.with_context(|| format!("cannot write {}", path.display()))?;
         Ok(Self {
             path,
@@ -52,7 +56,7 @@ impl Drop for CaFile {
     fn drop(&mut self) {
         if *self.is_unused_copy.get_mut() {
             // A copy that stays has only public certificates.
-            let _ = std::fs::remove_file(&self.path);
+            let _ = fs::remove_file(&self.path);
         }
     }
 }
@@ -75,11 +79,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let own = directory.path().join("own.pem");
         let certificate = "-----BEGIN CERTIFICATE-----\nAA==\n-----END CERTIFICATE-----\n";
-        std::fs::write(&own, format!("secret\n{certificate}secret")).unwrap();
+        fs::write(&own, format!("secret\n{certificate}secret")).unwrap();
         for is_kept in [false, true] {
             let copy = CaFile::copied(&own, &own).unwrap();
             let path = copy.path().to_owned();
-            assert_eq!(std::fs::read_to_string(&path).unwrap(), certificate);
+            assert_eq!(fs::read_to_string(&path).unwrap(), certificate);
             if is_kept {
                 copy.keep();
             }

@@ -162,7 +162,11 @@ impl<'a> Server<'a> {
             file,
             user: None,
             key_copy: None,
-            ca_file: arguments.ca_file.as_deref().map(CaFile::named).transpose()?,
+            ca_file: arguments
+                .ca_file
+                .as_deref()
+                .map(CaFile::named)
+                .transpose()?,
             secret_key: arguments
                 .secret_key_file
                 .as_deref()

@@ -49,6 +49,61 @@ fn lost_metadata_is_rebuilt_after_a_yes_and_the_ending_is_a_decision_of_its_own(
 }
 
 #[test]
+fn backup_behind_a_private_ca_is_restored_and_goes_on() {
+    let (scratch, options) = serve(1);
+    let file = |name: &str, content: &str| {
+        let path = scratch.path().join(name);
+        fs::write(&path, content).unwrap();
+        path.display().to_string()
+    };
+    let issued = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    let certificate = issued.cert.pem();
+    let (_other, vault) = serve(1);
+    let vault = vault
+        .env("CAIRN_S3_TLS_CERTIFICATE_FILE", &file("crt", &certificate))
+        .env(
+            "CAIRN_S3_TLS_KEY_FILE",
+            &file("tls.key", &issued.signing_key.serialize_pem()),
+        );
+    let target = Server::start(&vault);
+    run(&target, "bucket create backups", 0);
+    let key = scratch.path().join("key").display().to_string();
+    let options = options.env("CAIRN_CLUSTER_MASTER_KEY_FILE", &key);
+    let server = start_with_objects(&options);
+    let endpoint = format!("https://{}", vault.s3);
+    let lost = file("lost.pem", &certificate);
+    let settings = format!(
+        "config set backup.destination=s3://backups backup.endpoint={endpoint} backup.access_key={ACCESS_KEY} \
+         backup.secret_key={SECRET_KEY} backup.ca_file={lost}"
+    );
+    run(&server, &settings, 0);
+    run(&server, "backup now --wait", 0);
+    server.kill();
+    fs::remove_file(lost).unwrap();
+
+    let (_new, new) = successor(&options, 1);
+    let arguments = [
+        "--yes".to_owned(),
+        "--real".to_owned(),
+        "--from=s3://backups".to_owned(),
+        format!("--endpoint={endpoint}"),
+        format!("--access-key={ACCESS_KEY}"),
+        format!("--secret-key-file={}", file("secret", SECRET_KEY)),
+        format!("--ca-file={}", file("ca.pem", &certificate)),
+    ];
+    let arguments = arguments.each_ref().map(String::as_str);
+    let refusal = recover(&new, &arguments[..6], 1).to_string();
+    assert!(
+        refusal.contains("--ca-file") && !refusal.contains("--endpoint"),
+        "{refusal}"
+    );
+    recover(&new, &arguments, 0);
+    let restored = Server::start(&new);
+    assert!(has(&restored, "first"));
+    run(&restored, "backup now --wait", 0);
+}
+
+#[test]
 fn only_a_new_disk_takes_the_place_of_a_lost_one_and_too_many_need_the_backup() {
     let (scratch, options) = serve(3);
     let place = scratch.path().join("backup");
