@@ -22,7 +22,7 @@ pub struct AlertsReport {
     /// Sender and channels.
     #[serde(flatten)]
     pub status: AlertsStatus,
-    /// Whether nothing is sent, because the store is restored or copied, and quiet.
+    /// Whether nothing is sent, because the store is restored or copied, quiet, and without writes.
     pub is_quiet: bool,
     /// Alerts that were announced and have not ended, causes first.
     pub open: Vec<Alert>,
