@@ -401,16 +401,17 @@ impl Keeper {
                 .await?
                 .map(|restore| restore.plan);
             record.release_pins(history.began_ms);
-            if let Some(plan) = plan
-                && let Some(retention_ms) = plan.retention_ms
-            {
-                let [daily, weekly, monthly] = plan.kept_periods;
-                let keep = Keep {
-                    daily,
-                    weekly,
-                    monthly,
-                };
-                record.raise_retention(Period::from_secs(retention_ms / 1000), keep);
+            if let Some(plan) = plan {
+                if let Some(retention_ms) = plan.retention_ms {
+                    let [daily, weekly, monthly] = plan.kept_periods;
+                    let keep = Keep {
+                        daily,
+                        weekly,
+                        monthly,
+                    };
+                    record.raise_retention(Period::from_secs(retention_ms / 1000), keep);
+                }
+                record.keep_ca_of_restore(&plan.source, plan.ca_file);
             }
         }
         Ok(())
