@@ -246,6 +246,11 @@ impl Engine {
         &self.shared.cpu
     }
 
+    /// Returns the runner of background tasks, which callers may also use.
+    pub fn tasks(&self) -> &Tasks {
+        &self.shared.tasks
+    }
+
     /// Returns whether a body of `len` bytes would now be stored in the metadata record.
     pub fn is_inline(&self, len: u64) -> bool {
         let shared = &self.shared;
