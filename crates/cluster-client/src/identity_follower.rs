@@ -7,14 +7,16 @@
 
 mod copy;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use cairn_runtime::phases::{self, Phase};
 use cairn_runtime::{Mutex, Tasks, random};
 use cairn_types::account::CanonicalId;
 use cairn_types::namespace::identity::{IdentityVersion, LEASE_TIMEOUT, RecordChange};
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -65,6 +67,8 @@ struct SharedFollower<S> {
     published: ArcSwap<Publication<S>>,
     /// Whether the task of `watch` runs. Without it, a lease would delay all writers.
     is_watching: AtomicBool,
+    /// Runner of the updates, once `watch` was called.
+    tasks: OnceLock<Tasks>,
     /// Signal after each successful update.
     updated: watch::Sender<()>,
     /// Number of updates that were started.
@@ -110,6 +114,7 @@ impl<S: IdentitySnapshot> IdentityFollower<S> {
                 published: ArcSwap::new(Publication::without_lease(empty.clone())),
                 empty,
                 is_watching: AtomicBool::new(false),
+                tasks: OnceLock::new(),
                 updated: watch::Sender::default(),
                 started: AtomicU64::new(0),
                 updates: tokio::sync::Mutex::new(UpdateState {
@@ -127,6 +132,7 @@ impl<S: IdentitySnapshot> IdentityFollower<S> {
     pub fn watch(&self, tasks: &Tasks) {
         let follower = self.clone();
         let stop = tasks.clone();
+        self.shared.tasks.get_or_init(|| tasks.clone());
         self.shared.is_watching.store(true, Ordering::SeqCst);
         tasks.spawn_essential_until_done("watch identities", async move {
             tokio::select! {
@@ -162,11 +168,15 @@ impl<S: IdentitySnapshot> IdentityFollower<S> {
             return Ok(snapshot);
         }
         let started = self.shared.started.load(Ordering::SeqCst);
-        let mut updates = self.shared.updates.lock().await;
-        match self.fresh() {
-            Some(snapshot) => Ok(snapshot),
-            None => self.update_after(started, &mut updates).await,
-        }
+        let follower = self.clone();
+        self.run_to_end(Box::pin(async move {
+            let mut updates = follower.shared.updates.lock().await;
+            match follower.fresh() {
+                Some(snapshot) => Ok(snapshot),
+                None => follower.update_after(started, &mut updates).await,
+            }
+        }))
+        .await
     }
 
     /// Returns a snapshot with all changes that were committed before this call. Concurrent callers share an
@@ -205,8 +215,24 @@ impl<S: IdentitySnapshot> IdentityFollower<S> {
         if !pause.is_zero() {
             sleep(pause).await;
         }
-        let mut updates = self.shared.updates.lock().await;
-        self.update_after(started, &mut updates).await
+        let follower = self.clone();
+        self.run_to_end(Box::pin(async move {
+            let mut updates = follower.shared.updates.lock().await;
+            follower.update_after(started, &mut updates).await
+        }))
+        .await
+    }
+
+    /// Runs work that locks `updates` as a task, so that a caller whose future is no longer polled holds up nobody
+    /// else. Without `watch`, the process serves no clients, and the caller runs the work. Cancel safe.
+    async fn run_to_end<T: Send + 'static>(&self, work: BoxFuture<'static, T>) -> T {
+        let Some(tasks) = self.shared.tasks.get() else {
+            return work.await;
+        };
+        let (task, result) = work.remote_handle();
+        tasks.spawn_until_done("update identities", task);
+        let _waiting = phases::wait(Phase::Metadata);
+        result.await
     }
 
     /// Returns the result of an update with a sequence number above `started`, and runs one if necessary.

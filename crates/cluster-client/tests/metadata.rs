@@ -730,4 +730,10 @@ async fn follower_polls_a_node_without_leases_and_shares_the_refreshes_for_unkno
     for refreshed in futures::future::join_all((0..100).map(|_| follower.refresh())).await {
         assert!(refreshed.unwrap().0.epoch() > first);
     }
+
+    // A caller that is no longer polled in the middle of an update holds up no other.
+    let mut stalled = follower.latest();
+    assert!(futures::poll!(&mut stalled).is_pending());
+    let other = tokio::time::timeout(Duration::from_mins(1), follower.latest());
+    other.await.unwrap().unwrap();
 }
