@@ -9,12 +9,14 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_runtime::Tasks;
 use cairn_s3::output::{xml_head, xml_response};
 use cairn_s3::xml::writer::XML_DECLARATION;
 use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Response};
 
 use crate::api_error::{ApiError, catch_panic};
+use crate::own_task;
 use crate::response_body::{ResponseBody, StreamError};
 
 /// Time after which the response begins although the operation is still running. An operation that finishes
@@ -86,6 +88,7 @@ enum StreamState<R> {
 /// # Errors
 /// The error of the work, if it fails before the response has begun.
 pub(crate) async fn respond<R>(
+    tasks: &Tasks,
     operation: SlowOperation,
     error_element: R,
 ) -> Result<Response<ResponseBody>, ApiError>
@@ -107,6 +110,7 @@ where
         completed = &mut work => return Ok(completed?.into_response(headers)),
         early_headers = begin_early => early_headers,
     };
+    let work: Work = Box::pin(own_task::start(tasks, "finish operation", work));
     let stream = futures::stream::unfold(StreamState::Start(work, error_element), next_chunk);
     let mut response = xml_head().map(|()| ResponseBody::of_work(stream));
     response.headers_mut().extend(headers);
@@ -176,7 +180,7 @@ mod tests {
             headers: header("x-known"),
             early_headers: Box::pin(async { header("x-early") }),
         };
-        let response = respond(operation, error_element).await;
+        let response = respond(&Tasks::new(), operation, error_element).await;
         let response = response.map_err(|error| error.code())?;
         assert_eq!(response.status(), 200);
         assert_eq!(response.headers()["content-type"], "application/xml");
@@ -186,6 +190,23 @@ mod tests {
         let text = String::from_utf8(body.to_vec()).unwrap();
         let text = text.strip_prefix(XML_DECLARATION).unwrap().to_owned();
         Ok((Response::from_parts(head, ()), text))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_work_ends_while_its_response_is_unread_and_is_cancelled_with_it() {
+        for is_kept in [true, false] {
+            let (finish, finished) = tokio::sync::oneshot::channel();
+            let work = Box::pin(async move {
+                tokio::time::sleep(2 * EARLY_RESPONSE_TIMEOUT).await;
+                finish.send(()).unwrap();
+                Err(Code::NoSuchUpload.into())
+            });
+            let operation = SlowOperation::new(work, HeaderMap::new());
+            let response = respond(&Tasks::new(), operation, |_| String::new()).await;
+            let _unread = is_kept.then_some(response.unwrap());
+            let finished = tokio::time::timeout(Duration::from_mins(1), finished).await;
+            assert_eq!(finished.unwrap().is_ok(), is_kept);
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -259,7 +259,8 @@ mod tests {
             })
         });
         let operation = SlowOperation::new(work, HeaderMap::new());
-        let response = delayed_response::respond(operation, |_| String::new());
+        let tasks = cairn_runtime::Tasks::new();
+        let response = delayed_response::respond(&tasks, operation, |_| String::new());
         let response = response.await.unwrap();
         assert!(committed.try_recv().is_err());
 

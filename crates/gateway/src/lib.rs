@@ -48,6 +48,7 @@
 //! - `response_body` defines the bodies of responses.
 //! - `delayed_response` sends status 200 early and then spaces, so that slow operations do not time
 //!   out.
+//! - `own_task` runs the unfinished work of a body, which must not stop when the client stops reading.
 //!
 //! Parts that handlers share:
 //!
@@ -108,6 +109,7 @@ mod non_s3_paths;
 mod one_server;
 mod ops;
 mod origin;
+mod own_task;
 mod pipeline;
 mod proxies;
 mod query_api;
@@ -145,7 +147,7 @@ use cairn_replication::Remotes;
 use cairn_request_log::{AccessLogConfig, AccessLogs, AuditLog, Recorder};
 use cairn_runtime::metrics::{Counter, Gauge};
 use cairn_runtime::slots::Slots;
-use cairn_runtime::{Metrics, SharedClock, process, timer_now};
+use cairn_runtime::{Metrics, SharedClock, Tasks, process, timer_now};
 use cairn_s3::auth::Authenticator;
 use cairn_s3::code::Code;
 use cairn_s3::compatibility::Compatibility;
@@ -251,6 +253,8 @@ pub struct Services {
 /// State shared by all connections and requests of a gateway.
 pub struct Gateway {
     engine: Engine,
+    /// Runner of the engine's tasks. Each download clones the `Arc`, which takes no lock, unlike a clone of `Tasks`.
+    tasks: Arc<Tasks>,
     authorizer: Arc<Authorizer>,
     limits: RateLimiter,
     identities: Arc<Identities>,
@@ -329,6 +333,7 @@ impl Gateway {
             }),
             authorizer,
             limits,
+            tasks: Arc::new(engine.tasks().clone()),
             engine,
             identities,
             keys: services.keys,

@@ -443,7 +443,7 @@ impl<'a> OperationContext<'a> {
         operation.work = Box::pin(work.map_err(move |error| error.with_condition(condition)));
         let error_element =
             move |error: &ApiError| delayed_error_element(error, &format, request_id);
-        delayed_response::respond(operation, error_element).await
+        delayed_response::respond(&self.gateway.tasks, operation, error_element).await
     }
 
     /// Parses the headers that describe the body: length, encoding and checksums.

@@ -8,16 +8,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_runtime::{SharedClock, polling, timer_now};
+use cairn_runtime::{SharedClock, Tasks, polling, timer_now};
 use cairn_s3::code::Code;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, RemoteHandle};
 use futures::{FutureExt, Stream, TryStreamExt};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::api_error::ApiError;
 use crate::authorize::{BucketAccess, RequestCaller};
 use crate::response_body::StreamError;
-use crate::{Gateway, Identities};
+use crate::{Gateway, Identities, own_task};
 
 /// Time between two decisions. With the time for a decision, it gives the 5 seconds that the manual promises.
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(3);
@@ -31,7 +31,8 @@ pub(crate) struct Recheck {
     request: OpenRequest,
     /// Start of the latest decision.
     decided_at: Instant,
-    running: Option<BoxFuture<'static, Result<(), ApiError>>>,
+    /// Decision whose result has not been taken. It can outlast its grace, and so needs a task of its own.
+    running: Option<RemoteHandle<Result<(), ApiError>>>,
 }
 
 /// Inputs of a decision.
@@ -39,6 +40,7 @@ pub(crate) struct Recheck {
 struct OpenRequest {
     identities: Arc<Identities>,
     clock: SharedClock,
+    tasks: Arc<Tasks>,
     caller: Arc<RequestCaller>,
     access: Option<Arc<BucketAccess>>,
     ends_at_expiry: bool,
@@ -55,6 +57,7 @@ impl Gateway {
             request: OpenRequest {
                 identities: Arc::clone(&self.identities),
                 clock: Arc::clone(&self.clock),
+                tasks: Arc::clone(&self.tasks),
                 caller: Arc::clone(caller),
                 access: access.cloned(),
                 ends_at_expiry: false,
@@ -112,6 +115,7 @@ impl Recheck {
     /// # Errors
     /// The request is denied.
     pub(crate) async fn confirm_if_due(&mut self) -> Result<(), ApiError> {
+        self.take_finished()?;
         if self.running.is_none() && timer_now() < self.due() {
             return Ok(());
         }
@@ -123,6 +127,7 @@ impl Recheck {
     /// # Errors
     /// The request is denied.
     pub(crate) async fn confirm(&mut self) -> Result<(), ApiError> {
+        self.take_finished()?;
         self.start();
         let decided = timeout_at(self.decided_at + DECISION_GRACE, self.finish()).await;
         decided.unwrap_or(Ok(()))
@@ -142,9 +147,19 @@ impl Recheck {
 
     fn start(&mut self) {
         if self.running.is_none() {
-            self.decided_at = timer_now();
-            self.running = Some(self.request.clone().decide().boxed());
+            self.run(self.request.clone().decide().boxed());
         }
+    }
+
+    fn run(&mut self, decision: BoxFuture<'static, Result<(), ApiError>>) {
+        self.decided_at = timer_now();
+        let tasks = &self.request.tasks;
+        self.running = Some(own_task::start(tasks, "decide again", decision));
+    }
+
+    /// Takes the result of a decision that has ended meanwhile, so that it does not pass for a new one.
+    fn take_finished(&mut self) -> Result<(), ApiError> {
+        self.finish().now_or_never().unwrap_or(Ok(()))
     }
 
     async fn finish(&mut self) -> Result<(), ApiError> {
@@ -223,10 +238,27 @@ mod tests {
             environment,
             gateway.config.compatibility,
         );
-        Recheck {
-            running: Some(decision.boxed()),
-            ..gateway.recheck(&Arc::new(caller), None)
-        }
+        let mut recheck = gateway.recheck(&Arc::new(caller), None);
+        recheck.run(decision.boxed());
+        recheck
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_decision_of_an_unread_download_releases_its_lock() {
+        let lock = Arc::new(tokio::sync::Mutex::new(()));
+        let held = Arc::clone(&lock).lock_owned().await;
+        let decision = async move {
+            tokio::time::sleep(2 * DECISION_GRACE).await;
+            drop(held);
+            Err(Code::AccessDenied.into())
+        };
+        let chunks = futures::stream::repeat_with(|| Ok(Bytes::from_static(b"x")));
+        let mut download = pin!(deciding(decision).guard(chunks));
+        download.try_next().await.unwrap();
+
+        let other = tokio::time::timeout(Duration::from_mins(1), lock.lock());
+        drop(other.await.unwrap());
+        assert!(download.try_next().await.is_err());
     }
 
     #[tokio::test(start_paused = true)]

@@ -18,6 +18,7 @@ use cairn_request_log::{
 };
 use cairn_runtime::phases::{Phase, Stopwatch};
 use cairn_runtime::{Mutex, SharedClock, Tasks};
+use futures::future::BoxFuture;
 use http::{Method, Request, Response};
 use http_body::Body;
 
@@ -125,6 +126,15 @@ impl Gateway {
             .inspect_err(|error| tracing::debug!(%error, "failed to close a log"))
             .ok()?
     }
+}
+
+/// Makes the current request also current for `work`, which another task polls.
+pub(crate) fn carry<T>(mut work: BoxFuture<'static, T>) -> impl Future<Output = T> {
+    let recording = CURRENT.try_with(Arc::clone).ok();
+    std::future::poll_fn(move |cx| match &recording {
+        Some(recording) => recording.in_scope(|| work.as_mut().poll(cx)),
+        None => work.as_mut().poll(cx),
+    })
 }
 
 impl Recording {
