@@ -15,6 +15,7 @@ use http::request::Parts;
 
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::local_call::{Continuation, ReplicationCredential};
+use crate::rate_limit::RateClass;
 use crate::request_log::note;
 use crate::{Gateway, Identities};
 
@@ -31,6 +32,7 @@ impl Gateway {
         &self,
         parts: &Parts,
         query: &Query,
+        class: RateClass,
     ) -> Result<Authenticated, ApiError> {
         let claim = self.authenticator.parse_claim(parts, query)?;
         if let Some(ReplicationCredential(credential)) = parts.extensions.get() {
@@ -41,9 +43,9 @@ impl Gateway {
         }
         if let Some(Continuation(signer)) = parts.extensions.get() {
             // Boxed to keep the futures of requests small.
-            return Box::pin(self.verify_continuation(&claim, signer)).await;
+            return Box::pin(self.verify_continuation(&claim, signer, class)).await;
         }
-        self.verify_claim(&claim).await
+        self.verify_claim(&claim, class).await
     }
 
     /// Verifies the signature of a call that is part of a running request of `signer`.
@@ -51,6 +53,7 @@ impl Gateway {
         &self,
         claim: &RequestClaim<'_>,
         signer: &Arc<Signer>,
+        class: RateClass,
     ) -> Result<Authenticated, ApiError> {
         let credential = Some(Credential {
             secret: signer.credential.secret.clone(),
@@ -60,7 +63,7 @@ impl Gateway {
         let now = self.clock.now();
         let verified = self.authenticator.verify_claim(claim, credential, now)?;
         note::caller(&verified);
-        self.charge_account(verified.identity()).await?;
+        self.charge_signer(signer, class).await?;
         Ok((verified, Some(Arc::clone(signer))))
     }
 
@@ -68,12 +71,14 @@ impl Gateway {
     pub(crate) async fn verify_claim(
         &self,
         claim: &RequestClaim<'_>,
+        class: RateClass,
     ) -> Result<Authenticated, ApiError> {
         let now = self.clock.now();
         let verify = |credential| self.authenticator.verify_claim(claim, credential, now);
         let key = claim.access_key();
         let token = claim.session_token();
-        self.verify_signer(S3_SERVICE, key, token, verify).await
+        self.verify_signer(S3_SERVICE, class, key, token, verify)
+            .await
     }
 
     /// Authenticates the caller of a form upload by the signature in its fields. Without a signature, the
@@ -86,7 +91,8 @@ impl Gateway {
         let verify = |credential| self.authenticator.verify_form_claim(&claim, credential);
         let key = claim.access_key();
         let token = claim.session_token();
-        self.verify_signer(S3_SERVICE, key, token, verify).await
+        self.verify_signer(S3_SERVICE, RateClass::Data, key, token, verify)
+            .await
     }
 
     /// Looks up an access key with its session token, and calls `verify` with the credential, or with `None`
@@ -98,6 +104,7 @@ impl Gateway {
     pub(crate) async fn verify_signer(
         &self,
         service: &'static str,
+        class: RateClass,
         access_key: Option<&str>,
         token: Option<&str>,
         verify: impl FnOnce(Option<Credential>) -> Result<Verified, S3Error>,
@@ -117,7 +124,7 @@ impl Gateway {
             return Err(Code::InvalidToken.into());
         }
         self.identities.service.record_use(&signer, service);
-        self.charge_account(verified.identity()).await?;
+        self.charge_signer(&signer, class).await?;
         Ok((verified, Some(signer)))
     }
 

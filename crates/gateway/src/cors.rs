@@ -58,7 +58,7 @@ impl Gateway {
     }
 
     /// Adds the headers that allow the requesting web page to read the response, if the bucket's rules permit
-    /// that. Error responses with a 4xx status get them too.
+    /// that. See `applies_to` for error responses.
     pub(crate) async fn add_cors_headers(
         &self,
         parts: &Parts,
@@ -72,7 +72,7 @@ impl Gateway {
             response.headers_mut().extend(headers);
             return;
         }
-        if response.status().is_server_error() {
+        if !applies_to(response) {
             return;
         }
         let Ok(route) = self.addressing.route(parts) else {
@@ -140,6 +140,12 @@ impl Gateway {
         };
         Rules::new(vec![rule]).ok()
     }
+}
+
+/// Whether a response gets the headers of its bucket's rules. Among server errors, only `SlowDown` does: the others may
+/// be due to the metadata, which would have to be queried for the rules.
+pub(crate) fn applies_to(response: &Response<ResponseBody>) -> bool {
+    !response.status().is_server_error() || response.headers().contains_key(header::RETRY_AFTER)
 }
 
 /// Fetches the current CORS rules of a bucket; `None` if it has none.

@@ -52,6 +52,7 @@ use crate::ops::{self, OperationContext, SettingMode, post_object};
 use crate::origin::RequestOrigin;
 use crate::proxies::ConnectionSource;
 use crate::query_api::{QueryFailure, is_query_request, presumed_service};
+use crate::rate_limit::RateClass;
 use crate::request_body::RequestBody;
 use crate::request_id::HttpRequestId;
 use crate::request_log::note;
@@ -99,9 +100,7 @@ impl RequestPayload {
         context: OperationContext<'_>,
     ) -> Result<Response<ResponseBody>, ApiError> {
         let gateway = context.gateway;
-        gateway
-            .pace_upload(context.authorized, self.body_mut())
-            .await;
+        gateway.admit_upload(context, self.body_mut()).await?;
         match self {
             Self::Body(body) => ops::dispatch(context, body).await,
             Self::Form(form) => Box::pin(post_object::serve(context, *form)).await,
@@ -229,7 +228,8 @@ impl Gateway {
             note::resource(&route);
             (authenticated, RequestPayload::Form(Box::new(form)))
         } else {
-            let authenticated = self.authenticate(parts, &route.query).await?;
+            let class = RateClass::of(route.operation);
+            let authenticated = self.authenticate(parts, &route.query, class).await?;
             (authenticated, RequestPayload::Body(body))
         };
         if !row.is_implemented {
@@ -309,7 +309,7 @@ impl Gateway {
         if routed.is_err()
             && let Ok(query) = Query::parse(parts.uri.query())
         {
-            self.authenticate(parts, &query).await?;
+            self.authenticate(parts, &query, RateClass::Data).await?;
         }
         Ok(routed?)
     }
@@ -449,8 +449,17 @@ fn unlogged_error_response(
     response
 }
 
-/// Adds `x-cairn-reason` for a temporary error, and `x-cairn-denied-by` for a denial.
+/// Adds `Retry-After` to `SlowDown`. The time is short, because rates refill within a second and a retry that cannot be
+/// served at once waits in a queue.
+pub(crate) fn add_retry_after(headers: &mut HeaderMap, error: &ApiError) {
+    if error.code() == Code::SlowDown && !error.is_injected {
+        headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+    }
+}
+
+/// Adds `x-cairn-reason` and `Retry-After` for a temporary error, and `x-cairn-denied-by` for a denial.
 pub(crate) fn add_reason(headers: &mut HeaderMap, error: &ApiError) {
+    add_retry_after(headers, error);
     if let Some(reason) = error.reason {
         headers.insert("x-cairn-reason", HeaderValue::from_static(reason.name()));
     }

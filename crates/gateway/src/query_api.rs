@@ -29,6 +29,7 @@ use crate::api_error::{ApiError, catch_panic};
 use crate::authorize::context::environment_conditions;
 use crate::origin::RequestOrigin;
 use crate::pipeline::{UNKNOWN_OPERATION, add_common_headers, request_span};
+use crate::rate_limit::RateClass;
 use crate::request_body::RequestBody;
 use crate::request_id::HttpRequestId;
 use crate::request_log::note;
@@ -143,11 +144,16 @@ impl Gateway {
         if body.len() > len_max {
             return Err(ApiError::from(Code::MaxMessageLengthExceeded).into());
         }
-        // Short calls release the budget, because they may wait for a key, a provider or other changes.
+        // Short calls release the budget, because they may wait for a turn, a key, a provider or other changes.
         let memory = (body.len() > UNSIGNED_BODY_LEN_MAX).then_some(memory);
+        let class = match memory {
+            Some(_) => RateClass::Data,
+            None => RateClass::Administration,
+        };
         // Some SDKs sign even the other actions, with whatever credentials they have. AWS ignores that too.
         let signer = if action.needs_signature() {
-            self.query_signer(action.service(), parts, body).await?
+            self.query_signer(action.service(), class, parts, body)
+                .await?
         } else {
             None
         };
@@ -188,6 +194,7 @@ impl Gateway {
     async fn query_signer(
         &self,
         service: Service,
+        class: RateClass,
         parts: &Parts,
         body: Bytes,
     ) -> Result<Option<Arc<Signer>>, ApiError> {
@@ -214,7 +221,7 @@ impl Gateway {
         let key = claim.access_key();
         let token = claim.session_token();
         Ok(self
-            .verify_signer(service.name(), key, token, verify)
+            .verify_signer(service.name(), class, key, token, verify)
             .await?
             .1)
     }

@@ -73,7 +73,7 @@ pub(crate) struct BucketRules {
     pub(crate) import: Option<Box<Job>>,
     /// Input of `BucketAccess::compatibility`.
     pub(crate) origin: BucketOrigin,
-    /// Monotonic time before which `BucketAccess::recent_quota` relies on these rules.
+    /// Monotonic time before which `BucketAccess::recent_rates` relies on these rules.
     pub(crate) next_quota_query_ms: AtomicU64,
     policy: Option<Policy>,
 }

@@ -22,11 +22,13 @@ use tracing::Instrument;
 use crate::Gateway;
 use crate::api_error::{ApiError, UnavailableReason, catch_panic};
 use crate::authorize::RequestCaller;
+use crate::cors;
 use crate::listen::ListenerKind;
 use crate::ops::{OperationContext, OperationResult};
 use crate::origin::{Encryption, RequestOrigin};
-use crate::pipeline::{HOST_ID, add_common_headers, log_error, request_span};
+use crate::pipeline::{HOST_ID, add_common_headers, add_retry_after, log_error, request_span};
 use crate::proxies::ConnectionSource;
+use crate::rate_limit::RateClass;
 use crate::request_id::HttpRequestId;
 use crate::request_log::note;
 use crate::response_body::ResponseBody;
@@ -131,7 +133,9 @@ impl Gateway {
         if let Some(response) = self.config.websites.redirect_to_https(url) {
             return Ok(response.map(ResponseBody::full));
         }
-        let (verified, _) = self.authenticate(&parts, &route.query).await?;
+        let (verified, _) = self
+            .authenticate(&parts, &route.query, RateClass::Data)
+            .await?;
         let compatibility = self.config.compatibility.for_client(&parts.headers);
         let environment = self.environment(origin);
         let caller = RequestCaller::new(&verified, &parts, &route, environment, compatibility)
@@ -152,7 +156,7 @@ impl Gateway {
             fault: None,
         };
         let mut response = respond_by_current_rules(context, &bucket, url).await?;
-        if parts.headers.contains_key(header::ORIGIN) && !response.status().is_server_error() {
+        if parts.headers.contains_key(header::ORIGIN) && cors::applies_to(&response) {
             self.add_bucket_cors_headers(Some(&bucket), &parts, &mut response)
                 .boxed()
                 .await;
@@ -234,12 +238,13 @@ fn built_in_page(
     } else {
         note::visitor_error(error);
     }
-    error_page(
+    let mut page = error_page(
         &error.s3_error,
         document_error,
         &parts.method,
         &request_id.to_string(),
         HOST_ID,
-    )
-    .map(ResponseBody::full)
+    );
+    add_retry_after(page.headers_mut(), error);
+    page.map(ResponseBody::full)
 }

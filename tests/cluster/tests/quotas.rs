@@ -72,7 +72,7 @@ fn gateways_share_the_rate_of_a_bucket_before_and_after_an_election() {
     let roots = cluster.roots();
     roots[0].send(Request::new("PUT", "/photos")).ok();
     cluster.admin_stdout(&["bucket", "quota", "photos", "--requests-per-second", "5"]);
-    let is_admitted = |root: &Caller| root.send(Request::new("HEAD", "/photos")).status == 200;
+    let is_admitted = |root: &Caller| root.send(Request::new("GET", "/photos")).status == 200;
     // The requests need the full token bucket and three more seconds. With a rate per gateway, one would do.
     let check_rate = |rate: usize| {
         let start = Instant::now();

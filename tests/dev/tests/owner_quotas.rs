@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use cairn_dev_tests::caller::Caller;
-use cairn_dev_tests::connection::{Connection, Response};
+use cairn_dev_tests::checksum::md5_base64;
+use cairn_dev_tests::connection::Response;
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, Server};
@@ -14,6 +15,9 @@ use crate::quotas::{provisioned, put};
 
 const ACCOUNT: &str = "111122223333";
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+const CORS: &str = "<CORSConfiguration><CORSRule><AllowedOrigin>*</AllowedOrigin>\
+    <AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>";
 
 const OWNERS: &str = r#"
 [[account]]
@@ -169,13 +173,17 @@ fn default_account_has_a_quota_that_spares_standalone_users() {
 #[test]
 fn rates_limit_accounts_and_buckets_and_strangers_cannot_use_them_up() {
     let scratch = Scratch::new("rates");
-    let server = Server::start(&Options::new(&scratch, scratch.disks(1)));
+    let options = Options::new(&scratch, scratch.disks(1)).env("CAIRN_S3_USAGE_METRICS", "true");
+    let server = Server::start(&options);
     let account = server.add_account("acme", ACCOUNT);
     let stranger = server.add_standalone_user("other");
     let user = account.create_user("ann");
     account.send(Request::new("PUT", "/one")).ok();
     account.send(put("one", "a", 1)).ok();
-    let get = || Request::key("GET", "one", "a");
+    account
+        .send(Request::new("PUT", "/one").query("cors", "").body(CORS))
+        .ok();
+    let get = || Request::key("GET", "one", "a").header("origin", "https://example.com");
 
     admin(&server, "bucket quota one --requests-per-second 1");
     for _ in 0..10 {
@@ -191,19 +199,32 @@ fn rates_limit_accounts_and_buckets_and_strangers_cannot_use_them_up() {
     let refused = throttled(|| account.send(get()));
     refused.assert_error(503, "SlowDown");
     assert_eq!(refused.header("x-cairn-effect"), Some("none"));
+    assert_eq!(refused.header("retry-after"), Some("1"));
+    assert_eq!(refused.header("access-control-allow-origin"), Some("*"));
     let scrape = server.scrape();
     assert!(scrape.has_metric("cairn_http_server_errors_total"));
     assert_eq!(scrape.count("cairn_http_server_errors_total", &[]), 0);
     admin(&server, "bucket quota one --clear");
 
     admin(&server, "account quota acme --requests-per-second 1");
-    throttled(|| user.sts("GetCallerIdentity", &[])).assert_error(400, "Throttling");
+    let refused = throttled(|| user.send(get()));
+    assert_eq!(refused.header("access-control-allow-origin"), Some("*"));
+    let labels = [("bucket", "one"), ("class", "5xx")];
+    let errors = || server.scrape().count("cairn_bucket_errors_total", &labels);
+    assert!(wait::until(TIMEOUT, || errors() == 2));
+    // Beyond the rate, these calls take 50 ms each.
+    let start = Instant::now();
+    for _ in 0..10 {
+        user.sts("GetCallerIdentity", &[]).ok();
+    }
+    assert!(start.elapsed() >= Duration::from_millis(400));
     let forger = account.with_key(&account.signer.access_key, "not-the-secret-key");
     for _ in 0..10 {
         forger
             .send(get())
             .assert_error(403, "SignatureDoesNotMatch");
         server.root().send(get()).ok();
+        stranger.send(get()).assert_error(403, "AccessDenied");
     }
     for limit in ["account", "bucket"] {
         assert_eq!(
@@ -226,7 +247,7 @@ fn timed(send: impl FnOnce() -> Response) -> Duration {
 }
 
 #[test]
-fn byte_rate_of_a_bucket_slows_its_first_upload_and_its_downloads() {
+fn rates_of_a_bucket_slow_its_first_upload_and_its_downloads_copies_and_batches() {
     let scratch = Scratch::new("byte-rate-bucket");
     let server = Server::start(&Options::new(&scratch, scratch.disks(1)));
     let root = server.root();
@@ -241,12 +262,26 @@ fn byte_rate_of_a_bucket_slows_its_first_upload_and_its_downloads() {
     let start = Instant::now();
     assert!(root.send(Request::key("GET", "one", "a")).body == upload.body);
     assert!(start.elapsed() > Duration::from_millis(400));
+    // A copy onto itself writes the bytes again.
+    let copy = Request::key("PUT", "one", "a")
+        .header("x-amz-copy-source", "/one/a")
+        .header("x-amz-metadata-directive", "REPLACE");
+    assert!(timed(|| root.send(copy)) > Duration::from_millis(400));
+    admin(&server, "bucket quota one --requests-per-second 10");
+    let keys = "<Object><Key>a</Key></Object>".repeat(15);
+    let keys = format!("<Delete>{keys}</Delete>");
+    let deletion = Request::new("POST", "/one")
+        .query("delete", "")
+        .header("content-md5", md5_base64(keys.as_bytes()))
+        .body(keys);
+    root.send(Request::key("HEAD", "one", "a")).ok();
+    assert!(timed(|| root.send(deletion)) > Duration::from_millis(400));
     let cleared = admin(&server, "bucket quota one --clear");
     assert_eq!(cleared["quota"], json!({"bytes": null, "objects": null}));
 }
 
 #[test]
-fn byte_rate_of_an_account_covers_downloads_and_forms_but_not_other_callers() {
+fn byte_rate_of_an_account_covers_downloads_and_forms_but_not_the_operator() {
     let scratch = Scratch::new("byte-rate-account");
     let server = Server::start(&Options::new(&scratch, scratch.disks(1)));
     let account = server.add_account("acme", ACCOUNT);
@@ -271,30 +306,4 @@ fn byte_rate_of_an_account_covers_downloads_and_forms_but_not_other_callers() {
     assert!(is_slow(timed(|| account.send_as_is(form))));
     let cleared = admin(&server, "account quota acme --clear");
     assert_eq!(cleared["quota"], json!({"bytes": null, "objects": null}));
-}
-
-#[test]
-fn long_queue_for_bytes_rejects_new_requests_but_no_revocation() {
-    let scratch = Scratch::new("byte-rate-queue");
-    let server = Server::start(&Options::new(&scratch, scratch.disks(1)));
-    let root = server.root();
-    root.send(Request::new("PUT", "/one")).ok();
-    root.send(put("one", "a", 10_000)).ok();
-    admin(&server, "bucket quota one --bytes-per-second 100");
-    let get = root.sign(Request::key("GET", "one", "a")).head();
-    let download = |_| {
-        let mut connection = Connection::connect(root.address);
-        connection.send(&get);
-        connection
-    };
-    let _downloads: Vec<_> = (0..400).map(download).collect();
-    let is_rejecting = || {
-        root.send(Request::new("HEAD", "/one"));
-        server
-            .scrape()
-            .has_metric("cairn_http_throttled_requests_total")
-    };
-    assert!(wait::until(TIMEOUT, is_rejecting));
-    root.send(Request::new("DELETE", "/one").query("policy", ""))
-        .ok();
 }

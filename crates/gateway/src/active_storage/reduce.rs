@@ -67,8 +67,12 @@ pub(super) async fn reduce(
         check_readable(&version)?;
         let key = gateway.open_source_key(access, &version, customer);
         let key = key.await?;
+        let range = document.range(version.len)?;
+        gateway
+            .admit_reduction(access, range.end - range.start)
+            .await?;
         let request = ReduceRequest {
-            range: document.range(version.len)?,
+            range,
             reduction: document.reduction.clone(),
             encoding: document.encoding.clone(),
             key,

@@ -53,14 +53,6 @@ pub(crate) use key_use::KeyUse;
 /// Maximum number of times that one metadata call is retried after the bucket's settings have changed.
 const SETTINGS_RETRIES_MAX: usize = 8;
 
-/// Actions that take access to a bucket away. They work also while others use up the bucket's rate.
-const REVOKING_ACTIONS: [&str; 4] = [
-    "s3:PutBucketPolicy",
-    "s3:DeleteBucketPolicy",
-    "s3:PutBucketAcl",
-    "s3:PutBucketPublicAccessBlock",
-];
-
 /// Permission checker for one request on one bucket.
 ///
 /// Checks the permissions that the request needs, and remembers those that were granted. If the metadata node
@@ -77,7 +69,7 @@ pub(crate) struct BucketAccess {
     expected: OnceLock<BucketId>,
     /// Bytes of an object that the request reads. Their parts are looked up together with the version.
     requested: OnceLock<RequestedBytes>,
-    /// Whether the request has been counted toward the bucket's rate.
+    /// Whether the request has been counted toward the rates of the bucket and of its owner.
     is_charged: AtomicBool,
     /// Whether the upload was authorized without its ACL, which therefore must not take effect.
     ignores_acl: AtomicBool,
@@ -267,9 +259,7 @@ impl BucketAccess {
         tracing::debug!(action = %check.action, %decision, "authorization decided");
         match decision {
             Decision::Allow(grant) => {
-                if !REVOKING_ACTIONS.contains(&check.action.as_str()) {
-                    self.charge_once().await?;
-                }
+                self.charge_once().await?;
                 self.state.lock().granted.push(check);
                 Ok(grant)
             }

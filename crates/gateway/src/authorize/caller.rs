@@ -34,6 +34,7 @@ use super::denial::{access_denied, denied};
 use crate::api_error::ApiError;
 use crate::local_call::ReplicationCredential;
 use crate::pipeline::HOST_ID;
+use crate::rate_limit::RateClass;
 use crate::request_id::HttpRequestId;
 use crate::rules::BucketRules;
 
@@ -200,6 +201,12 @@ impl RequestCaller {
     pub(crate) fn claimant(&self) -> Claimant {
         let signer = self.signer.as_deref();
         signer.map_or(Claimant::Anonymous, Signer::claimant)
+    }
+
+    /// Returns the class of the request for the limits on rates.
+    pub(crate) fn rate_class(&self) -> RateClass {
+        self.request
+            .map_or(RateClass::Data, |(_, operation)| RateClass::of(operation))
     }
 
     /// Makes all further decisions use this identity and this time.

@@ -25,6 +25,7 @@ use crate::authorize::context::environment_conditions;
 use crate::local_call::is_local;
 use crate::origin::RequestOrigin;
 use crate::pipeline::{HOST_ID, UNKNOWN_OPERATION, add_common_headers, log_error, request_span};
+use crate::rate_limit::RateClass;
 use crate::request_body::RequestBody;
 use crate::request_id::HttpRequestId;
 use crate::request_log::note;
@@ -140,7 +141,9 @@ impl Gateway {
         let verify = |credential| self.authenticator.verify_claim(&claim, credential, now);
         let key = claim.access_key();
         let token = claim.session_token();
-        let (verified, signer) = self.verify_signer(S3_SERVICE, key, token, verify).await?;
+        let (verified, signer) = self
+            .verify_signer(S3_SERVICE, RateClass::Administration, key, token, verify)
+            .await?;
         // Version 2 does not sign the parameters, and applications presign URLs with paths that others choose.
         let authorization = parts.headers.get(http::header::AUTHORIZATION);
         let signer = signer

@@ -22,6 +22,7 @@ use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::data::Committed;
 use cairn_types::object::{Content, ObjectHeaders, ObjectVersion};
 use cairn_types::version::{NamedVersion, Versioning};
+use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use http::HeaderMap;
 
@@ -108,6 +109,30 @@ pub(super) async fn open_source(
     }
 }
 
+/// Admits a copy that has to move `len` bytes, and returns its wait for the limits on bytes per second. The wait belongs
+/// in the slow part of the operation, whose response keeps the connection alive.
+///
+/// # Errors
+/// `SlowDown`.
+pub(super) async fn admit_copy(
+    context: OperationContext<'_>,
+    len: u64,
+) -> Result<BoxFuture<'static, Result<(), ApiError>>, ApiError> {
+    let access = context.bucket_access()?;
+    let source = access.copy_source();
+    if len > 0
+        && let Some(pace) = context
+            .gateway
+            .admit_transfer(access, source.as_deref())
+            .await?
+    {
+        let mut recheck = context.recheck();
+        let wait = pace.wait_for(len).map(Ok).boxed();
+        return Ok(async move { recheck.during(wait).await }.boxed());
+    }
+    Ok(std::future::ready(Ok(())).boxed())
+}
+
 /// Copies an object, by reference if possible. A copy of the bytes gets a new full-object checksum.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     for _ in 0..READ_ATTEMPTS_MAX {
@@ -183,6 +208,7 @@ async fn begin(context: OperationContext<'_>) -> Result<Option<SlowOperation>, A
     };
     let body = CopyBody::new(bytes, algorithm, context.engine().cpu().clone());
     let copy = SlowCopy {
+        turn: admit_copy(context, len).await?,
         access,
         recheck: context.recheck(),
         target,
@@ -196,6 +222,8 @@ async fn begin(context: OperationContext<'_>) -> Result<Option<SlowOperation>, A
 
 /// Copy that has to write bytes, so that its response may begin early.
 struct SlowCopy {
+    /// Result of `admit_copy`.
+    turn: BoxFuture<'static, Result<(), ApiError>>,
     access: Arc<BucketAccess>,
     recheck: Recheck,
     target: Target,
@@ -240,6 +268,7 @@ impl SlowCopy {
         body: CopyBody,
         options: StageOptions,
     ) -> Result<CompletedWork, ApiError> {
+        (&mut self.turn).await?;
         let access = &self.access;
         if let Some(from) = &self.shared_source
             && self.object.can_share(access, from)

@@ -19,7 +19,7 @@ use futures::{FutureExt, TryFutureExt};
 use http::HeaderMap;
 
 use super::commit::commit_part;
-use super::copy_object::{find_source, open_source};
+use super::copy_object::{admit_copy, find_source, open_source};
 use super::{OperationContext, OperationResult, quota};
 use crate::api_error::ApiError;
 use crate::copy_body::CopyBody;
@@ -94,7 +94,9 @@ async fn begin(
     let keys = gateway.keys.clone();
     let upload = input.target.clone();
     let options = options.clone();
+    let turn = admit_copy(context, len).await?;
     let work = async move {
+        turn.await?;
         let sharing = match (reference, slice) {
             (Some(part), _) => part
                 .commit_after_reading(&access, &mut recheck, &from)

@@ -1,7 +1,7 @@
 //! Limit on the bytes per second of one account or bucket, as one gateway sees it.
 //!
 //! A token is a byte. A transfer that has begun cannot be refused, so it borrows its tokens from the leader, and waits
-//! until they are due. No transfer holds a lock, because its body may not be polled for a long time.
+//! until they are due. No running transfer holds a lock, because its body may not be polled for a long time.
 
 use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,16 +11,22 @@ use cairn_cluster_client::MetaClient;
 use cairn_runtime::millis;
 
 use super::limiter::{SPARE_DIVISOR, TOKEN_TIMEOUT};
+use super::rates::Subject;
+use super::upload_queue::UploadQueue;
 
-/// Wait for tokens from which new requests are refused, so that the transfers in progress do not time out.
+/// Wait for tokens from which new transfers are refused, so that the transfers in progress do not time out.
 const BACKLOG_MAX: Duration = Duration::from_secs(5);
 
 /// Minimum time between two calls that borrow spare tokens. Otherwise, each of many concurrent calls would.
 const SPARE_INTERVAL: Duration = Duration::from_millis(10);
 
+/// Number of running transfers whose share of the rate the queue of uploads gets.
+const QUEUE_WEIGHT: u64 = 5;
+
 /// Borrowed tokens of one limit. Its times are milliseconds of the monotonic clock.
 pub(super) struct ByteLimit {
     meta: MetaClient,
+    subject: Subject,
     /// Name of the token bucket at the leader.
     name: String,
     rate: NonZeroU64,
@@ -30,18 +36,25 @@ pub(super) struct ByteLimit {
     due_at_ms: AtomicU64,
     /// Time before which no further spare tokens are borrowed.
     next_spare_at_ms: AtomicU64,
+    uploads: UploadQueue,
 }
 
 impl ByteLimit {
-    pub(super) fn new(meta: MetaClient, name: String, rate: NonZeroU64) -> Self {
+    pub(super) fn new(meta: MetaClient, subject: Subject, rate: NonZeroU64) -> Self {
         Self {
             meta,
-            name,
+            name: format!("bytes/{}", subject.name()),
+            subject,
             rate,
             spare: AtomicU64::new(0),
             due_at_ms: AtomicU64::new(0),
             next_spare_at_ms: AtomicU64::new(0),
+            uploads: UploadQueue::default(),
         }
+    }
+
+    pub(super) const fn subject(&self) -> &Subject {
+        &self.subject
     }
 
     /// Returns the most bytes that a transfer may take at a time, so that concurrent transfers take turns.
@@ -49,21 +62,37 @@ impl ByteLimit {
         self.spare_len().max(1)
     }
 
-    /// Whether so many transfers wait that new requests have to be refused.
+    /// Whether so many transfers wait that new ones have to be refused.
     pub(super) fn is_overloaded(&self) -> bool {
         self.backlog() > BACKLOG_MAX
     }
 
     /// Waits until `len` bytes, at most `slice_len`, may pass. Cancel safe: the tokens are then lost.
     pub(super) async fn take(&self, len: u64) {
-        let take_spare = |spare: u64| spare.checked_sub(len);
-        let taken = (self.spare).try_update(Ordering::SeqCst, Ordering::SeqCst, take_spare);
-        let wait = match taken {
-            Ok(_) => self.backlog(),
-            Err(_) => self.borrow(len).await,
-        };
+        let wait = self.reserve(len).await;
         if !wait.is_zero() {
             tokio::time::sleep(wait).await;
+        }
+    }
+
+    /// Waits for the tokens of `len` bytes, after the uploads that came before. A single slice does not queue, so that
+    /// small requests need not wait for large ones. Cancel safe.
+    pub(super) async fn take_in_turn(&self, len: u64, attempt: usize) {
+        if len <= self.slice_len() {
+            return self.take(len).await;
+        }
+        let step_len = (QUEUE_WEIGHT * self.slice_len()).min(self.rate.get());
+        let reserve = |len| self.reserve(len);
+        self.uploads.wait(len, attempt, step_len, reserve).await;
+    }
+
+    /// Takes `len` tokens, at most one second's worth, and returns the time until they are due.
+    async fn reserve(&self, len: u64) -> Duration {
+        let take_spare = |spare: u64| spare.checked_sub(len);
+        let taken = (self.spare).try_update(Ordering::SeqCst, Ordering::SeqCst, take_spare);
+        match taken {
+            Ok(_) => self.backlog(),
+            Err(_) => self.borrow(len).await,
         }
     }
 

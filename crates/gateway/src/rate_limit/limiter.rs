@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use cairn_cluster_client::{Buckets, MetaClient, QueryError, Quotas, RootGroup};
+use cairn_identity::{Signer, managed};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_runtime::phases::{self, Phase};
 use cairn_runtime::{Metrics, Tasks};
@@ -26,8 +27,11 @@ use quick_cache::sync::Cache;
 use tokio::sync::Mutex;
 
 use super::byte_limit::ByteLimit;
+use super::class::RateClass;
 use super::pace::Pace;
+use super::rates::{Rates, Subject};
 use super::rejections::Rejections;
+use super::reserve::Reserve;
 
 /// Interval at which a gateway looks for changed quotas of accounts.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -41,6 +45,10 @@ const EMPTY_INTERVAL: Duration = Duration::from_millis(10);
 /// A gateway keeps at most the rate divided by this number as spare tokens. At a lower rate it keeps none, and each
 /// request costs a round trip to the leader.
 pub(super) const SPARE_DIVISOR: u32 = 50;
+
+/// Longest time that borrowed requests take from a rate. It keeps a response within the timeout of its client, and
+/// one batch from blocking an account with a low rate for many minutes.
+const DEBT_MAX: Duration = Duration::from_secs(30);
 
 /// Maximum number of limits for which a gateway keeps spare tokens.
 const LIMITS_MAX: usize = 10_000;
@@ -70,12 +78,7 @@ struct SharedLimiter {
     tokens: Cache<(Subject, NonZeroU32), Arc<Mutex<Tokens>>>,
     byte_limits: Cache<(Subject, NonZeroU64), Arc<ByteLimit>>,
     rejections: Cache<Subject, Arc<Rejections>>,
-}
-
-#[derive(Clone, PartialEq, Eq, Hash)]
-enum Subject {
-    Account(CanonicalId),
-    Bucket(BucketId),
+    reserve: Reserve,
 }
 
 #[derive(Default)]
@@ -99,6 +102,7 @@ impl RateLimiter {
             tokens: Cache::new(LIMITS_MAX),
             byte_limits: Cache::new(LIMITS_MAX),
             rejections: Cache::new(LIMITS_MAX),
+            reserve: Reserve::new(),
         });
         Self { shared }
     }
@@ -129,52 +133,120 @@ impl RateLimiter {
         accounts.quotas.get(owner).copied().unwrap_or_default()
     }
 
-    /// Counts a request toward the rate of an account or a standalone user. Does not wait if there is no limit.
-    ///
-    /// # Errors
-    /// The request must be rejected.
-    pub(crate) async fn charge_account(&self, owner: &CanonicalId) -> Result<(), RateError> {
-        let quota = self.quota_of(owner);
-        if !quota.limits_rate() {
-            return Ok(());
+    /// Returns the rates of the signer's namespace of Kubernetes and of the signer's account. The namespace is first, so
+    /// that beyond its rate it takes nothing from the account that all namespaces share.
+    pub(crate) fn rates_of_signer(&self, signer: Option<&Signer>) -> Rates {
+        let mut rates = Rates::default();
+        if let Some(signer) = signer
+            && !self.shared.accounts.load().quotas.is_empty()
+        {
+            let identity = &signer.credential.identity;
+            if let Some(namespace) = managed::charged_owner(identity) {
+                self.add_owner(&mut rates, &namespace);
+            }
+            self.add_owner(&mut rates, &identity.id);
         }
-        Box::pin(self.shared.admit(Subject::Account(owner.clone()), quota)).await
+        rates
     }
 
-    /// Counts a request toward the rate in the quota of a bucket. Does not wait if there is no limit.
-    ///
-    /// # Errors
-    /// The request must be rejected.
-    pub(crate) async fn charge_bucket(
+    /// Returns the rates of a bucket with this quota, and of its owner.
+    pub(crate) fn rates_of_bucket(
         &self,
         bucket: BucketId,
         quota: Quota,
-    ) -> Result<(), RateError> {
-        if !quota.limits_rate() {
-            return Ok(());
+        owner: Option<&CanonicalId>,
+    ) -> Rates {
+        let mut rates = Rates::default();
+        rates.add(quota, || Subject::Bucket(bucket));
+        if let Some(owner) = owner {
+            self.add_owner(&mut rates, owner);
         }
-        Box::pin(self.shared.admit(Subject::Bucket(bucket), quota)).await
+        rates
     }
 
-    /// Returns the pace of a body that counts toward these owners and a bucket; `None` if none limits its bytes.
-    pub(super) fn pace<'a>(
+    fn add_owner(&self, rates: &mut Rates, owner: &CanonicalId) {
+        rates.add(self.quota_of(owner), || Subject::Account(owner.clone()));
+    }
+
+    /// Counts a request toward the limits on requests among `rates`. Does not wait if there is none.
+    ///
+    /// # Errors
+    /// The request must be rejected, which never happens to `RateClass::Administration`.
+    pub(crate) async fn charge(
         &self,
-        owners: impl Iterator<Item = &'a CanonicalId>,
-        bucket: Option<(BucketId, Quota)>,
-    ) -> Option<Pace> {
-        let of_owners = owners.filter_map(|owner| {
-            let rate = self.quota_of(owner).bytes_per_second?;
-            Some(
-                self.shared
-                    .byte_limit(Subject::Account(owner.clone()), rate),
-            )
-        });
-        let of_bucket = bucket.and_then(|(bucket, quota)| {
-            let rate = quota.bytes_per_second?;
-            Some(self.shared.byte_limit(Subject::Bucket(bucket), rate))
-        });
-        let limits: Vec<_> = of_owners.chain(of_bucket).collect();
+        rates: &Rates,
+        class: RateClass,
+        signer: Option<&Signer>,
+    ) -> Result<(), RateError> {
+        for (subject, rate) in rates.of_requests() {
+            // Boxed to keep the futures of requests small.
+            Box::pin(self.admit(subject, rate, class, signer)).await?;
+        }
+        Ok(())
+    }
+
+    async fn admit(
+        &self,
+        subject: &Subject,
+        rate: NonZeroU32,
+        class: RateClass,
+        signer: Option<&Signer>,
+    ) -> Result<(), RateError> {
+        let taken = self.shared.take_token(subject, rate).await;
+        match (taken, class) {
+            (Ok(true), _) => Ok(()),
+            (_, RateClass::Administration) => {
+                let _delayed = phases::wait(Phase::Client);
+                self.shared.reserve.wait(&subject.name(), signer).await;
+                Ok(())
+            }
+            (Ok(false), RateClass::Data) => Err(self.reject(subject).await),
+            (Err(error), RateClass::Data) => Err(error.into()),
+        }
+    }
+
+    /// Takes the tokens of `count` requests, also if they do not exist yet. Returns the time until they are due.
+    ///
+    /// # Errors
+    /// Earlier requests have borrowed all that they may, or the leader of the root group does not reply.
+    pub(super) async fn borrow_requests(
+        &self,
+        rates: &Rates,
+        count: u64,
+    ) -> Result<Duration, RateError> {
+        let mut longest = Duration::ZERO;
+        for (subject, rate) in rates.of_requests() {
+            match self.shared.borrow_tokens(subject, rate, count).await? {
+                Some(wait) => longest = longest.max(wait),
+                None => return Err(self.reject(subject).await),
+            }
+        }
+        Ok(longest)
+    }
+
+    /// Returns the pace of the bytes that count toward `rates`; `None` if none limits its bytes.
+    pub(super) fn pace(&self, rates: &Rates) -> Option<Pace> {
+        let limits = rates.of_bytes();
+        let limits = limits.map(|(subject, rate)| self.shared.byte_limit(subject, rate));
+        let limits: Vec<_> = limits.collect();
         (!limits.is_empty()).then(|| Pace::new(limits))
+    }
+
+    /// Counts a rejection by the subject's limit, and delays it during a flood.
+    pub(super) async fn reject(&self, subject: &Subject) -> RateError {
+        let shared = &self.shared;
+        let labels = [("limit", subject.kind())];
+        (shared.metrics)
+            .counter("cairn_http_throttled_requests_total", &labels)
+            .inc();
+        let create = || Ok::<_, Infallible>(Arc::default());
+        let Ok(rejections) = shared.rejections.get_or_insert_with(subject, create);
+        let delay = rejections.delay(shared.meta.clock().monotonic());
+        if !delay.is_zero() {
+            let _delayed = phases::wait(Phase::Client);
+            tokio::time::sleep(delay).await;
+        }
+        RateError::Exceeded
     }
 }
 
@@ -195,38 +267,11 @@ impl SharedLimiter {
         Ok(())
     }
 
-    async fn admit(&self, subject: Subject, quota: Quota) -> Result<(), RateError> {
-        let is_overloaded = (quota.bytes_per_second)
-            .is_some_and(|rate| self.byte_limit(subject.clone(), rate).is_overloaded());
-        let is_admitted = match quota.requests_per_second {
-            _ if is_overloaded => false,
-            Some(rate) => self.take_token(subject.clone(), rate).await?,
-            None => true,
-        };
-        if is_admitted {
-            return Ok(());
-        }
-        let labels = [("limit", subject.kind())];
-        self.metrics
-            .counter("cairn_http_throttled_requests_total", &labels)
-            .inc();
-        let create = || Ok::<_, Infallible>(Arc::default());
-        let Ok(rejections) = self.rejections.get_or_insert_with(&subject, create);
-        let delay = rejections.delay(self.meta.clock().monotonic());
-        if !delay.is_zero() {
-            let _delayed = phases::wait(Phase::Client);
-            tokio::time::sleep(delay).await;
-        }
-        Err(RateError::Exceeded)
-    }
-
     /// Takes the token for one request. Returns `false` if there is none.
-    async fn take_token(&self, subject: Subject, rate: NonZeroU32) -> Result<bool, RateError> {
+    async fn take_token(&self, subject: &Subject, rate: NonZeroU32) -> Result<bool, QueryError> {
         let clock = self.meta.clock();
         let deadline = clock.monotonic() + TOKEN_TIMEOUT;
-        let key = (subject, rate);
-        let create = || Ok::<_, RateError>(Arc::default());
-        let lock = self.tokens.get_or_insert_with(&key, create)?;
+        let lock = self.tokens_of(subject, rate);
         let queued = phases::wait(Phase::Queue);
         let mut tokens = lock.lock().await;
         drop(queued);
@@ -235,7 +280,7 @@ impl SharedLimiter {
         let wanted = waiting.max(1).saturating_add(rate.get() / SPARE_DIVISOR);
         if tokens.count == 0 && clock.monotonic() >= tokens.next_call_at {
             let meta = self.meta.with_deadline(deadline);
-            let (granted, wait) = meta.take_tokens(&key.0.name(), rate, wanted).await?;
+            let (granted, wait) = meta.take_tokens(&subject.name(), rate, wanted).await?;
             tokens.count = granted;
             if granted < wanted {
                 tokens.next_call_at = clock.monotonic() + wait.max(EMPTY_INTERVAL);
@@ -249,30 +294,51 @@ impl SharedLimiter {
         Ok(true)
     }
 
-    fn byte_limit(&self, subject: Subject, rate: NonZeroU64) -> Arc<ByteLimit> {
-        let key = (subject, rate);
+    /// Borrows up to `count` tokens, and returns the time until they are due; `None` if the debt is at its maximum.
+    async fn borrow_tokens(
+        &self,
+        subject: &Subject,
+        rate: NonZeroU32,
+        mut count: u64,
+    ) -> Result<Option<Duration>, QueryError> {
+        let clock = self.meta.clock();
+        let lock = self.tokens_of(subject, rate);
+        let mut tokens = lock.lock().await;
+        if tokens.next_call_at >= clock.monotonic() + DEBT_MAX {
+            return Ok(None);
+        }
+        let meta = self.meta.with_deadline(clock.monotonic() + TOKEN_TIMEOUT);
+        let name = subject.name();
+        let mut wait = Duration::ZERO;
+        // The leader lends one second's worth at a time.
+        while count > 0 && wait < DEBT_MAX {
+            let step = count.min(rate.get().into());
+            wait = meta.borrow_tokens(&name, rate.into(), step).await?;
+            tokens.next_call_at = clock.monotonic() + wait;
+            count -= step;
+        }
+        // The leader rounds the time down.
+        Ok(Some(if wait.is_zero() {
+            wait
+        } else {
+            wait + EMPTY_INTERVAL
+        }))
+    }
+
+    fn tokens_of(&self, subject: &Subject, rate: NonZeroU32) -> Arc<Mutex<Tokens>> {
+        let key = (subject.clone(), rate);
+        let create = || Ok::<_, Infallible>(Arc::default());
+        let Ok(tokens) = self.tokens.get_or_insert_with(&key, create);
+        tokens
+    }
+
+    fn byte_limit(&self, subject: &Subject, rate: NonZeroU64) -> Arc<ByteLimit> {
+        let key = (subject.clone(), rate);
         let create = || {
-            let name = format!("bytes/{}", key.0.name());
-            Ok::<_, Infallible>(Arc::new(ByteLimit::new(self.meta.clone(), name, rate)))
+            let limit = ByteLimit::new(self.meta.clone(), subject.clone(), rate);
+            Ok::<_, Infallible>(Arc::new(limit))
         };
         let Ok(limit) = self.byte_limits.get_or_insert_with(&key, create);
         limit
-    }
-}
-
-impl Subject {
-    const fn kind(&self) -> &'static str {
-        match self {
-            Self::Account(_) => "account",
-            Self::Bucket(_) => "bucket",
-        }
-    }
-
-    /// Returns the name of the token bucket at the leader.
-    fn name(&self) -> String {
-        match self {
-            Self::Account(owner) => format!("account/{}", owner.as_str()),
-            Self::Bucket(bucket) => format!("bucket/{bucket}"),
-        }
     }
 }

@@ -1,5 +1,6 @@
 //! Passes the bytes of a body on in slices, at the rates of its account and its bucket.
 
+use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -12,10 +13,18 @@ use futures::{FutureExt, Stream, stream};
 
 use super::byte_limit::ByteLimit;
 
+/// Paid bytes that pass at the start of an upload. A blocked sender notices progress only when a third of its buffer is
+/// free, and has already waited for the upload's turn.
+const PAID_START_LEN: u64 = 2 << 20;
+
 /// Bytes of one body that wait for their tokens.
 pub(crate) struct Pace {
     limits: Arc<[Arc<ByteLimit>]>,
     held: Bytes,
+    /// Position of `held` in the body.
+    position: u64,
+    /// Parts of the body whose tokens were taken in advance.
+    paid: [Range<u64>; 2],
     /// Wait for the tokens of the next slice of `held`. The lock only makes the body `Sync`.
     wait: Option<Mutex<BoxFuture<'static, ()>>>,
 }
@@ -25,7 +34,29 @@ impl Pace {
         Self {
             limits: limits.into(),
             held: Bytes::new(),
+            position: 0,
+            paid: [0..0, 0..0],
             wait: None,
+        }
+    }
+
+    pub(super) fn limits(&self) -> &[Arc<ByteLimit>] {
+        &self.limits
+    }
+
+    /// Lets `paid_len` bytes of a body of `len` bytes pass at once: some at its start, and the others at its end.
+    pub(super) fn set_paid(&mut self, paid_len: u64, len: u64) {
+        let start_len = paid_len.min(PAID_START_LEN);
+        self.paid = [0..start_len, len - (paid_len - start_len)..len];
+    }
+
+    /// Waits for the tokens of `len` bytes that the store moves by itself. The work follows at full speed, so that it
+    /// holds no memory while it waits. Cancel safe.
+    pub(crate) async fn wait_for(self, mut len: u64) {
+        while len > 0 {
+            let slice_len = self.slice_len(len);
+            take(Arc::clone(&self.limits), slice_len).await;
+            len -= slice_len;
         }
     }
 
@@ -43,15 +74,27 @@ impl Pace {
         if self.held.is_empty() {
             return Poll::Ready(None);
         }
-        let slice_lens = self.limits.iter().map(|limit| limit.slice_len());
-        let len = slice_lens.fold(self.held_len(), u64::min);
-        let wait = self
-            .wait
-            .get_or_insert_with(|| Mutex::new(take(Arc::clone(&self.limits), len).boxed()));
-        ready!(wait.lock().poll_unpin(cx));
-        self.wait = None;
+        let paid = self.paid.iter().find(|paid| paid.contains(&self.position));
+        let len = if let Some(paid) = paid {
+            self.held_len().min(paid.end - self.position)
+        } else {
+            let len = self.slice_len(self.held_len());
+            let wait = self
+                .wait
+                .get_or_insert_with(|| Mutex::new(take(Arc::clone(&self.limits), len).boxed()));
+            ready!(wait.lock().poll_unpin(cx));
+            self.wait = None;
+            len
+        };
+        self.position += len;
         let len = usize::try_from(len).expect("at most the length of a buffer");
         Poll::Ready(Some(self.held.split_to(len)))
+    }
+
+    /// Returns the number of bytes, of `len`, that may pass in one turn.
+    fn slice_len(&self, len: u64) -> u64 {
+        let slice_lens = self.limits.iter().map(|limit| limit.slice_len());
+        slice_lens.fold(len, u64::min)
     }
 
     /// Returns a stream with the bytes of `source` at this pace.

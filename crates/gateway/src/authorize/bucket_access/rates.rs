@@ -1,14 +1,15 @@
-//! Rates of the bucket, toward which a request counts once the bucket has granted it a permission.
+//! Rates of the bucket and of its owner, toward which a request counts once the bucket has granted it a permission.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cairn_runtime::millis;
 use cairn_types::id::BucketId;
-use cairn_types::settings::Quota;
 
 use super::BucketAccess;
 use crate::api_error::ApiError;
+use crate::rate_limit::Rates;
+use crate::rules::BucketRules;
 
 /// Minimum time between two queries for the quota of a bucket before large uploads.
 const QUOTA_INTERVAL: Duration = Duration::from_millis(100);
@@ -17,30 +18,40 @@ const QUOTA_INTERVAL: Duration = Duration::from_millis(100);
 const QUOTA_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl BucketAccess {
-    /// Returns the bucket's id and quota; `None` unless the request counts toward the bucket's rates.
-    pub(crate) fn charged_quota(&self) -> Option<(BucketId, Quota)> {
-        let state = self.state.lock();
-        let is_charged = self.is_charged.load(Ordering::Relaxed);
-        is_charged.then(|| (state.entry.bucket, state.rules.settings.quota))
+    /// Returns the rates of the bucket and of its owner; none unless the request counts toward them.
+    pub(crate) fn charged_rates(&self) -> Rates {
+        if self.is_charged.load(Ordering::Relaxed) {
+            self.rates()
+        } else {
+            Rates::default()
+        }
     }
 
-    /// Counts the request toward the bucket's rate, unless that has happened.
+    /// Counts the request toward the rates of the bucket and of its owner, unless that has happened.
     pub(super) async fn charge_once(&self) -> Result<(), ApiError> {
-        if !self.is_charged.load(Ordering::Relaxed) {
-            let (bucket, quota) = {
-                let state = self.state.lock();
-                (state.entry.bucket, state.rules.settings.quota)
-            };
-            self.authorizer.limits.charge_bucket(bucket, quota).await?;
-            self.is_charged.store(true, Ordering::Relaxed);
+        if self.is_charged.load(Ordering::Relaxed) {
+            return Ok(());
         }
+        let rates = self.rates();
+        if !rates.is_empty() {
+            let limits = &self.authorizer.limits;
+            let signer = self.caller.signer.as_deref();
+            // The signature of the owner's own request has been counted.
+            let rates = rates.without(&limits.rates_of_signer(signer));
+            limits
+                .charge(&rates, self.caller.rate_class(), signer)
+                .await?;
+        }
+        self.is_charged.store(true, Ordering::Relaxed);
         Ok(())
     }
 
-    /// Like `charged_quota`, before a large upload. Cached rules are confirmed only by its commit, so the whole upload
+    /// Like `charged_rates`, before a large upload. Cached rules are confirmed only by its commit, so the whole upload
     /// would escape a new limit on bytes per second.
-    pub(crate) async fn recent_quota(&self) -> Option<(BucketId, Quota)> {
-        let (bucket, cached) = self.charged_quota()?;
+    pub(crate) async fn recent_rates(&self) -> Rates {
+        if !self.is_charged.load(Ordering::Relaxed) {
+            return Rates::default();
+        }
         let now = self.engine.buckets().meta().clock().monotonic();
         let next_query_at = |at_ms| (at_ms <= millis(now)).then(|| millis(now + QUOTA_INTERVAL));
         let turn = (self.rules().next_quota_query_ms).try_update(
@@ -49,13 +60,24 @@ impl BucketAccess {
             next_query_at,
         );
         if turn.is_err() || self.state.lock().is_fresh {
-            return Some((bucket, cached));
+            return self.rates();
         }
         let name = &self.entry().name;
         let fetch = self.authorizer.fetch_rules(name, &self.engine);
         match tokio::time::timeout(QUOTA_TIMEOUT, fetch).await {
-            Ok(Ok((entry, rules))) => Some((entry.bucket, rules.settings.quota)),
-            Ok(Err(_)) | Err(_) => Some((bucket, cached)),
+            Ok(Ok((entry, rules))) => self.rates_by(entry.bucket, &rules),
+            Ok(Err(_)) | Err(_) => self.rates(),
         }
+    }
+
+    fn rates(&self) -> Rates {
+        let state = self.state.lock();
+        self.rates_by(state.entry.bucket, &state.rules)
+    }
+
+    /// Leaves out the owner for the operator, who sets the owner's limits and must be able to work beside them.
+    fn rates_by(&self, bucket: BucketId, rules: &BucketRules) -> Rates {
+        let owner = (!self.caller.acts_for_cluster_root()).then_some(&rules.owner);
+        (self.authorizer.limits).rates_of_bucket(bucket, rules.settings.quota, owner)
     }
 }

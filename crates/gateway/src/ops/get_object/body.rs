@@ -18,10 +18,14 @@ pub(super) async fn start(
     ByteRange { start, len }: ByteRange,
     key: Option<&DataKey>,
 ) -> Result<ResponseBody, ReadFailure> {
+    let access = context.bucket_access()?;
+    if len > 0 {
+        // The pace is applied to the whole response.
+        context.gateway.admit_transfer(access, None).await?;
+    }
     if let Some(bytes) = inline_bytes(object, start, len) {
         return Ok(ResponseBody::full(bytes));
     }
-    let access = context.bucket_access()?;
     let range = start..start + len;
     if cairn_import::is_at_source(object) {
         let body = access.read_at_source(object, range).await?;
