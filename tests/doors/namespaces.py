@@ -83,15 +83,15 @@ def check_restrictions(store: Store) -> Iterator[str]:
 
 
 def check_rate(store: Store) -> Iterator[str]:
-    """The rate of a namespace slows down its accesses, and no guest of its bucket."""
+    """The rate of a namespace slows down its accesses, and the guests of its bucket."""
     bucket = unique("photos")
     with running(store, limits=",requests-per-second=1") as controller:
         controller.apply(BUCKETS, "web/photos", {"bucketName": bucket, "shareWith": [{"namespace": "guest"}]})
         app = store.client(controller.add_access("web/app", WRITE))
         guest = store.client(controller.add_access("guest/app", [{"name": "photos", "namespace": "web"}]))
         wait_until(lambda: is_slowed_down(app, bucket), "the namespace is slowed down", timeout_seconds=20)
-        if guest.request("GET", bucket).reply().status != 200:
-            yield "the other namespace is slowed down too"
+        if not is_slowed_down(guest, bucket):
+            yield "a guest of its bucket is not slowed down"
 
 
 def check_memory(store: Store) -> Iterator[str]:

@@ -36,6 +36,8 @@ class Visit:
     keys: Keys = ANONYMOUS
     # Plain key of the user behind `keys`, if there is a user.
     own_keys: Keys | None = None
+    # Keys with which the visit is set up and its rights are ended; by default those of the operator.
+    revoker: Keys | None = None
     is_versioned: bool = True
     source_folder: str = "from/"
     target_folder: str = "to/"
@@ -57,7 +59,7 @@ class Visit:
 
     @property
     def root(self) -> Client:
-        return self.store.root
+        return self.store.client(self.revoker) if self.revoker else self.store.root
 
     @functools.cached_property
     def browser(self) -> Browser:

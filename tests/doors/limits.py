@@ -1,0 +1,218 @@
+"""Rules 1 and 3 under quotas: no limit stands in the way of a revocation, and no door leads around a limit."""
+
+import math
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from functools import partial
+from itertools import product
+from pathlib import Path
+
+from api_server import ACCESSES, BUCKETS
+from client import ANONYMOUS, Browser, Client, Request, content_md5
+from controller import running
+from entries import s3
+from store import ACCOUNT, Outside, Store, allow, deny, policy, unique
+from visit import CONTENT, WEBSITE, Visit, naming
+from waiting import wait_until
+from ways import WAYS, Revocation, Way
+
+# At a byte per second, each listing delays all transfers by a second. From 5 seconds on, new ones are refused.
+LISTING_COUNT = 10
+# At a request per second, a batch uses up the longest time that a limit lends.
+DELETIONS = f"<Delete>{'<Object><Key>none</Key><VersionId>null</VersionId></Object>' * 40}</Delete>".encode()
+# Calls of IAM that one user leaves waiting, beyond the user's slots.
+FLOOD_COUNT = 150
+
+# Command that changes the quota of one bucket or owner.
+Quota = Callable[..., object]
+
+
+def check_limits(home: Path, outside: Outside) -> Iterator[str]:
+    with Store(home, outside) as store:
+        yield from check_doors_of_owner(store)
+        yield from check_account(store)
+        yield from check_namespace(store)
+        yield from check_ways(store)
+
+
+def is_slowed_down(request: Request) -> bool:
+    """Returns whether a rate rejects the request. Does not wait for the body of the response."""
+    connection = request.start()
+    try:
+        return connection.getresponse().headers["x-cairn-reason"] == "rate-limit"
+    finally:
+        connection.close()
+
+
+def use_up_bytes(quota: Quota, visit: Visit) -> None:
+    """Fills the quota on stored bytes and objects, and the limit on bytes per second."""
+    quota("--bytes=1", "--objects=1", "--bytes-per-second=1")
+
+    def is_used_up() -> bool:
+        for _ in range(LISTING_COUNT):
+            visit.hold(visit.client.request("GET", visit.name))
+        return is_slowed_down(visit.client.request("GET", visit.path(visit.source)))
+
+    wait_until(is_used_up, "downloads are refused", interval_seconds=0.5)
+
+
+def use_up_requests(quota: Quota, visit: Visit) -> None:
+    quota("--requests-per-second=1")
+    probe = visit.client.request("HEAD", visit.path(visit.source))
+    wait_until(lambda: is_slowed_down(probe), "requests are refused")
+
+
+def use_up_bucket(visit: Visit) -> None:
+    quota = partial(visit.store.admin, "bucket", "quota", visit.name)
+    visit.stock()
+    use_up_bytes(quota, visit)
+    quota("--requests-per-second=1")
+    visit.hold(visit.client.request("POST", visit.name, {"delete": ""}, content_md5(DELETIONS), DELETIONS))
+
+
+def use_up_owner(quota: Quota, visit: Visit) -> None:
+    """Uses up all limits of the visit's signer, and floods what is left for the calls of IAM."""
+    use_up_bytes(quota, visit)
+    use_up_requests(quota, visit)
+    for _ in range(FLOOD_COUNT):
+        visit.hold(visit.client.action("iam:ListUsers"))
+
+
+def failure(name: str, step: Callable[[], object]) -> list[str]:
+    try:
+        with naming(name):
+            step()
+    except AssertionError as error:
+        return [str(error)]
+    return []
+
+
+def is_refused(visit: Visit) -> bool:
+    return visit.client.request("HEAD", visit.path(visit.source)).reply().status in (400, 403)
+
+
+def check_ways(store: Store) -> Iterator[str]:
+    """Takes each way, as the operator and as an IAM user, while all limits of the bucket and its owner are used up."""
+    administrator = store.add_user("administrator", allow("iam:* s3:* sts:* admin:*"))
+    revokers = {"the operator": store.root.keys, "an IAM user": administrator}
+    quota = partial(store.admin, "account", "quota", ACCOUNT)
+    with ExitStack() as held, ThreadPoolExecutor(8) as pool:
+
+        def begin(way: Way, revoker: str) -> tuple[str, Visit, Revocation]:
+            visit = Visit(store, revoker=revokers[revoker], lifetime_seconds=3600)
+            held.enter_context(visit.held)
+            visit.create_bucket()
+            visit.unversioned().create_bucket()
+            return f"{way.name}, by {revoker}", visit, way.begin(visit)
+
+        cases = pool.map(lambda case: begin(*case), product(WAYS, revokers))
+        # A right that ends at a set time needs no request.
+        cases = [(name, visit, revoke) for name, visit, revoke in cases if visit.valid_until == math.inf]
+        greedy = Visit(store, held=held)
+        greedy.create_bucket()
+        greedy.stock()
+        greedy.keys = store.add_user(greedy.name, greedy.bucket_rights(), allow("iam:ListUsers"))
+
+        list(pool.map(use_up_bucket, [visit for _, visit, _ in cases]))
+        use_up_owner(quota, greedy)
+        for faults in pool.map(lambda case: failure(case[0], case[2]), cases):
+            yield from faults
+        quota("--clear")
+        for name, visit, _ in cases:
+            yield from failure(name, partial(wait_until, partial(is_refused, visit), "the right has ended"))
+
+
+def add_team(store: Store) -> tuple[Client, Visit, Quota]:
+    """Returns the root of a new account, its visit to a bucket of the account, and the command for its quota."""
+    name = unique("team")
+    root = store.add_account(name)
+    visit = Visit(store, name, root.keys)
+    root.request("PUT", name).send()
+    root.request("PUT", visit.path(visit.source), body=CONTENT).send()
+    return root, visit, partial(store.admin, "account", "quota", name)
+
+
+def check_account(store: Store) -> Iterator[str]:
+    """The root of an account signs in and revokes, while a leaked key uses up all limits of the account."""
+    root, visit, quota = add_team(store)
+    user = {"UserName": "leaked"}
+    root.call("iam:CreateUser", **user)
+    root.call("iam:PutUserPolicy", PolicyName="all", PolicyDocument=policy(allow("*")), **user)
+    visit.keys = root.call("iam:CreateAccessKey", **user).keys()
+    denial = policy(deny("s3:GetObject", f"{visit.arn}/*") | {"Principal": "*"})
+
+    def use_console() -> None:
+        browser = Browser(store.console, root.keys)
+        for route, query in ("", {}), ("people", {}), ("access", {"bucket": visit.name}):
+            browser.get(route, query).send()
+        browser.post("revoke-access", {"name": "leaked"}).send()
+
+    with visit.held:
+        use_up_owner(quota, visit)
+        for name, step in (
+            ("a session", root.action("sts:GetSessionToken").send),
+            ("a bucket policy", partial(root.configure, visit.name, "policy", denial)),
+            ("the console", use_console),
+            ("the deletion of a key", root.action("iam:DeleteAccessKey", AccessKeyId=visit.keys.access, **user).send),
+        ):
+            yield from failure(f"the root of a limited account: {name}", step)
+
+
+def check_namespace(store: Store) -> Iterator[str]:
+    """The controller and the operator revoke, while an access uses up all limits of its namespace."""
+    visit = Visit(store)
+    spec = {"bucketName": visit.name}
+    with running(store, limits=",public=true") as controller, visit.held:
+        controller.apply(BUCKETS, "web/photos", spec | {"publicRead": True})
+        visit.keys = controller.add_access("web/app", [{"name": "photos", "access": "write"}])
+        visit.stock()
+        use_up_owner(partial(store.admin, "user", "quota", f"{controller.name}.web"), visit)
+
+        def delete_access() -> None:
+            controller.api.delete(ACCESSES, "web/app")
+            wait_until(partial(is_refused, visit), "the key has ended")
+
+        def end_public_access() -> None:
+            controller.apply(BUCKETS, "web/photos", spec)
+            wait_until(partial(is_refused, visit.signed_with(ANONYMOUS)), "the bucket is private")
+
+        yield from failure("a limited namespace deletes its access", delete_access)
+        yield from failure("a limited namespace makes its bucket private", end_public_access)
+
+
+def check_doors_of_owner(store: Store) -> Iterator[str]:
+    """Whatever moves the bytes of a bucket counts for the bucket's owner, and nothing else does."""
+    root, visit, quota = add_team(store)
+    _, elsewhere, _ = add_team(store)
+    guest = visit.signed_with(elsewhere.keys)
+    anonymous = store.client(ANONYMOUS)
+    root.request("DELETE", visit.name, {"publicAccessBlock": ""}).send()
+    root.configure(visit.name, "policy", policy(visit.bucket_rights() | {"Principal": "*"}))
+    root.configure(visit.name, "website", WEBSITE)
+    source = visit.path(visit.source)
+    copy = {"x-amz-copy-source": source}
+    target = elsewhere.path("copy")
+    upload = guest.client.request("POST", target, {"uploads": ""}).send().element("UploadId")
+    with visit.held:
+        use_up_bytes(quota, visit)
+        for name, request in {
+            "an unsigned download": anonymous.request("GET", source),
+            "an unsigned upload": anonymous.request("PUT", source, body=CONTENT),
+            "a website": Request(store.website, "GET", f"/{visit.source}", {"host": visit.name}),
+            "a download by another account": guest.client.request("GET", source),
+            "a link": guest.client.link("GET", source),
+            "a form": guest.client.form(visit.name, visit.source, bytes(100_000)),
+            "a copy": guest.client.request("PUT", target, None, copy),
+            "a copy of a part": guest.client.request("PUT", target, {"uploadId": upload, "partNumber": "1"}, copy),
+            "a reduction": s3.reduction_request(guest),
+        }.items():
+            if not is_slowed_down(request):
+                yield f"{name} does not count for the bucket's owner"
+        for name, request in {
+            "a download from another bucket": guest.client.request("GET", elsewhere.path(elsewhere.source)),
+            "a download by the operator": store.root.request("GET", source),
+            "a request for headers": root.request("HEAD", source),
+            "a deletion": root.request("DELETE", source),
+        }.items():
+            yield from failure(f"{name} under a limit on bytes", request.send)
