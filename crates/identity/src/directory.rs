@@ -17,7 +17,7 @@ use cairn_types::namespace::identity::{IdentityVersion, RecordKey};
 use rpds::{HashTrieMapSync, RedBlackTreeMapSync, RedBlackTreeSetSync};
 
 use crate::record::{LastUses, RecordName, id};
-use crate::{AccessKey, IdentityError, LastUse, Record, Role, User, UserKind};
+use crate::{AccessKey, Entity, IdentityError, LastUse, Record, Role, User, UserKind};
 
 pub(crate) use table::Table;
 use table::{Counters, Tables};
@@ -130,6 +130,12 @@ impl Directory {
     /// Returns the standalone user or the account's root with this canonical id.
     pub fn stored_user(&self, id: &CanonicalId) -> Option<&User> {
         self.get(&id::of_account(&self.accounts.account(id)?.account))
+    }
+
+    /// Whether the owner that an entity acts for is suspended: see [`Entity::owner`].
+    pub fn has_suspended_owner(&self, entity: &Entity) -> bool {
+        let owner = entity.owner().and_then(|id| self.stored_user(&id));
+        owner.is_some_and(|owner| owner.is_suspended)
     }
 
     /// Returns an id for the owner of a bucket that, unlike the canonical id, no later standalone user gets.

@@ -10,7 +10,10 @@ mod stored;
 
 use std::collections::BTreeMap;
 
+use cairn_types::account::CanonicalId;
 use prost::Message;
+
+use crate::DEFAULT_ACCOUNT;
 
 pub use key_terms::KeyTerms;
 pub use permissions::{Permissions, PolicyHolder, StoredGrant};
@@ -227,6 +230,17 @@ pub struct LastUse {
 pub(crate) struct LastUses {
     #[prost(btree_map = "string, message", tag = "1")]
     pub(crate) by_id: BTreeMap<String, LastUse>,
+}
+
+impl Entity {
+    /// Returns the owner whose suspension ends the keys and sessions of this entity: the root of its account, or the
+    /// owner that its manager has given it. `None` for the other entities of the default account.
+    pub fn owner(&self) -> Option<CanonicalId> {
+        if self.account == DEFAULT_ACCOUNT {
+            return managed::owner_of(self);
+        }
+        CanonicalId::parse(&self.account).ok()
+    }
 }
 
 impl Tag {

@@ -92,11 +92,31 @@ impl<'a> Resolver<'a> {
         record.map(Arc::as_ref)
     }
 
-    /// Like `read`, but returns `None` if the record's account is suspended.
+    /// Like `read`, but returns `None` if the owner that the record acts for is suspended.
     pub(crate) fn read_active<R: Record>(&mut self, id: &str) -> Option<&'a R> {
         let record = self.read::<R>(id)?;
-        let account = &record.entity().account;
-        (account == DEFAULT_ACCOUNT || !self.read::<User>(account)?.is_suspended).then_some(record)
+        let Some(owner) = record.entity().owner() else {
+            return Some(record);
+        };
+        let is_active = match self.read_owner(owner.as_str()) {
+            Some(user) => !user.is_suspended,
+            // Unlike the root of an account, the owner of a manager need not exist.
+            None => record.entity().account == DEFAULT_ACCOUNT,
+        };
+        is_active.then_some(record)
+    }
+
+    /// Like `read`, for the standalone user or the account's root with a canonical id.
+    fn read_owner(&mut self, id: &str) -> Option<&'a User> {
+        let record = stored_owner(self.directory, id);
+        self.dependencies.push(Dependency {
+            id: id.into(),
+            seen: record.map(|record| Arc::<User>::downgrade(record) as _),
+            address_in: |directory, id| {
+                stored_owner(directory, id).map(|record| Arc::as_ptr(record).addr())
+            },
+        });
+        record.map(Arc::as_ref)
     }
 
     /// Returns the identity of a holder, or that of its session.
@@ -288,6 +308,11 @@ impl<'a> Resolver<'a> {
             policy,
         }
     }
+}
+
+fn stored_owner<'a>(directory: &'a Directory, id: &str) -> Option<&'a Arc<User>> {
+    let user = directory.stored_user(&CanonicalId::parse(id).ok()?)?;
+    User::table(directory).get(&user.entity.id)
 }
 
 fn web_identity(account: &AccountNumber, token: &Token) -> Option<WebIdentity> {

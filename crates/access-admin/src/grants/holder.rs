@@ -85,14 +85,13 @@ impl<'a> Holder<'a> {
             Self::User(_) => PersonKind::User,
             Self::Role(_) => PersonKind::Role,
         };
-        let root = directory.account_root(account);
         Person {
             kind,
             name: name.clone(),
             arn: self.arn(directory),
             account: account.clone(),
             is_suspended: matches!(self, Self::User(user) if user.is_suspended)
-                || root.is_some_and(|root| root.is_suspended),
+                || directory.has_suspended_owner(self.entity()),
         }
     }
 

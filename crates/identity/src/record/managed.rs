@@ -32,15 +32,24 @@ pub fn label_of(entity: &Entity) -> &str {
     tag_value(entity, LABEL_TAG).unwrap_or_default()
 }
 
-/// Returns the owner toward whose rates the requests of a manager's user or role count: `NAME.LABEL` for the manager
-/// `NAME.CLUSTER`. Such an owner has no key, so its rates would otherwise limit nobody.
+/// Returns the owner that a manager's user or role acts for: `NAME.LABEL` for the manager `NAME.CLUSTER`. Such an owner
+/// has no key, so its rates and its suspension apply to these users and roles.
+pub(super) fn owner_of(entity: &Entity) -> Option<CanonicalId> {
+    owner_id(manager_of_principal(entity)?, tag_value(entity, LABEL_TAG)?)
+}
+
+/// Returns the owner that the signer of a request acts for, if the signer is a manager's user or role.
 pub fn charged_owner(signer: &Identity) -> Option<CanonicalId> {
     let value = |key: &str| {
         let mut tags = signer.permissions().tags.iter();
         tags.find_map(|(name, value)| (name == key).then_some(value.as_str()))
     };
-    let (name, _) = value(MANAGER_TAG)?.split_once('.')?;
-    CanonicalId::parse(&format!("{name}.{}", value(LABEL_TAG)?)).ok()
+    owner_id(value(MANAGER_TAG)?, value(LABEL_TAG)?)
+}
+
+fn owner_id(manager: &str, label: &str) -> Option<CanonicalId> {
+    let (name, _) = manager.split_once('.')?;
+    CanonicalId::parse(&format!("{name}.{label}")).ok()
 }
 
 fn tag_value<'a>(entity: &'a Entity, key: &str) -> Option<&'a str> {

@@ -35,6 +35,7 @@ pub(crate) fn inventory<'a>(
         let entries = admin.buckets.entries().await?;
         let limits = quotas::all(admin.buckets.client()).await?;
         let mut owners = Vec::new();
+        let mut suspended_owners = Vec::new();
         for entry in directory.accounts().entries() {
             let account = &entry.account;
             if manager.has_owner(account) {
@@ -42,6 +43,7 @@ pub(crate) fn inventory<'a>(
                     id: account.id.to_string(),
                     quota: limits.get(&account.id).copied().unwrap_or_default().into(),
                 });
+                suspended_owners.extend(account.is_suspended.then(|| account.id.to_string()));
             }
         }
         let buckets = held_buckets(admin, &owners, &entries).await?;
@@ -49,6 +51,7 @@ pub(crate) fn inventory<'a>(
         let principals = principals(manager, &directory, &bucket_owners(&entries, root_id));
         Ok(Inventory {
             owners,
+            suspended_owners,
             buckets,
             principals,
         })

@@ -58,7 +58,7 @@ pub struct PrincipalSpec {
     /// Name, by the rules of IAM.
     pub name: String,
     /// Text of at most 256 bytes that the inventory returns, such as a namespace. It also selects the owner whose
-    /// rates apply: see [`cairn_identity::managed::charged_owner`].
+    /// rates and suspension apply: see [`cairn_identity::Entity::owner`].
     pub label: String,
     /// All grants. Of several for one place, the highest level counts.
     pub grants: Vec<BucketGrant>,
@@ -144,6 +144,9 @@ pub struct SecretText(pub String);
 pub struct Inventory {
     /// Owners, sorted by id.
     pub owners: Vec<Owner>,
+    /// Ids of the owners that the administrator has suspended.
+    #[serde(default)]
+    pub suspended_owners: Vec<String>,
     /// Buckets of these owners, sorted by name.
     pub buckets: Vec<HeldBucket>,
     /// Users and roles.

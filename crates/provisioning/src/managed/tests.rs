@@ -3,8 +3,9 @@ use std::num::NonZeroU32;
 
 use cairn_access_admin::buckets::QuotaLimits;
 use cairn_access_admin::grants::Level;
+use cairn_access_admin::users::UserEdit;
 use cairn_identity::managed::charged_owner;
-use cairn_identity::{DEFAULT_ACCOUNT, Role, User};
+use cairn_identity::{DEFAULT_ACCOUNT, LookupError, Role, User};
 use cairn_policy::CannedPolicy;
 use cairn_types::name::BucketName;
 use cairn_types::settings::{BucketPolicy, BucketSettings, Document, Quota, SettingChange};
@@ -259,4 +260,40 @@ async fn requests_of_a_user_count_toward_the_owner_of_its_label() {
         .user_identity(&directory, user);
     let charged = charged_owner(&identity.unwrap()).unwrap();
     assert_eq!(charged.as_str(), "store.web");
+}
+
+#[tokio::test(start_paused = true)]
+async fn suspension_of_an_owner_ends_the_present_and_future_keys_of_its_label() {
+    let cluster = TestCluster::start().await;
+    let users = &cluster.admin.users;
+    let suspend = async |is_suspended: bool| {
+        let edit = UserEdit {
+            id: "store.web".to_owned(),
+            display_name: None,
+            email: None,
+            suspended: Some(is_suspended),
+        };
+        users.edit(&edit).await.unwrap();
+        users.barrier().await;
+    };
+    send(&cluster, "store.cluster", principal(&[], keys("KEY1", &[]))).await;
+    // The signer is cached before its owner exists.
+    let running = users.service().signer("KEY1", None).await.unwrap();
+    send(&cluster, "store.cluster", Change::Owner(owner("store.web"))).await;
+
+    suspend(true).await;
+
+    let second = principal(&[], keys("KEY2", &["KEY1"]));
+    let ended = users.service().running_identity(&running).await;
+    assert_eq!(ended.err(), Some(LookupError::UnknownKey));
+    send(&cluster, "store.cluster", second).await;
+    for key in ["KEY1", "KEY2"] {
+        let signer = users.service().signer(key, None).await;
+        assert_eq!(signer.err(), Some(LookupError::UnknownKey), "{key}");
+    }
+    let inventory = held(&cluster, "store.cluster").await;
+    assert_eq!(inventory.suspended_owners, ["store.web"]);
+
+    suspend(false).await;
+    users.service().signer("KEY1", None).await.unwrap();
 }
