@@ -2,7 +2,7 @@
 
 use cairn_access_admin::users::Subject;
 use cairn_admin_api::ChangeError;
-use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityService, Role, User};
+use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityService, Role, User, managed};
 use cairn_policy::{Arn, ArnKind, Identity};
 
 /// Caller of a described request.
@@ -80,10 +80,13 @@ impl Caller {
     fn new(directory: &Directory, identity: Identity, rejection: Option<&'static str>) -> Self {
         let root = directory.account_root(identity.account().as_str());
         let is_suspended = root.is_some_and(|root| root.is_suspended);
+        let namespace = managed::charged_owner(&identity).and_then(|id| directory.stored_user(&id));
+        let is_namespace_suspended = namespace.is_some_and(|owner| owner.is_suspended);
         Self {
             identity: Some(identity),
             rejection: is_suspended
                 .then_some("the account is suspended")
+                .or(is_namespace_suspended.then_some("the namespace is suspended"))
                 .or(rejection),
         }
     }
