@@ -1,7 +1,7 @@
 //! Choices of the administrator: the controller's name, its namespaces with their limits, and the store's address.
 
 use std::net::SocketAddr;
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroU64};
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
@@ -66,7 +66,11 @@ pub struct NamespaceRule {
     pub(crate) objects: Option<Limit>,
     /// Limit on the requests of all accesses; `None` leaves it to the administrator's commands.
     pub(crate) requests_per_second: Option<Limit<NonZeroU32>>,
+    /// Limit on the transfers of all accesses; `None` leaves it to the administrator's commands.
+    pub(crate) bytes_per_second: Option<Limit<NonZeroU64>>,
     pub(crate) may_publish: bool,
+    /// Whether buckets may have a default retention in the mode `compliance`, which not even the administrator can lift.
+    pub(crate) may_lock_for_compliance: bool,
     /// Whether new buckets may have names outside the namespace's default names.
     pub(crate) may_take_any_name: bool,
 }
@@ -135,8 +139,10 @@ impl FromStr for NamespaceRule {
             quota_bytes: Some(100 << 30),
             objects: None,
             requests_per_second: None,
+            bytes_per_second: None,
             may_publish: false,
-            may_take_any_name: true,
+            may_lock_for_compliance: false,
+            may_take_any_name: false,
         };
         for part in parts {
             let (key, value) = part.split_once('=').unwrap_or((part, ""));
@@ -156,11 +162,18 @@ impl FromStr for NamespaceRule {
                     let max = values::rate_limit(value).map_err(invalid)?;
                     rule.requests_per_second = Some(Limit { max });
                 }
+                "bytes-per-second" => {
+                    let max = values::byte_rate_limit(value).map_err(invalid)?;
+                    rule.bytes_per_second = Some(Limit { max });
+                }
+                "compliance" => {
+                    rule.may_lock_for_compliance = values::boolean(value).map_err(invalid)?;
+                }
                 "any-name" => rule.may_take_any_name = values::boolean(value).map_err(invalid)?,
                 "public" => rule.may_publish = values::boolean(value).map_err(invalid)?,
                 _ => {
                     return Err(format!(
-                        "{key:?} is none of buckets, accesses, quota, objects, requests-per-second, public and any-name; for another namespace, repeat the flag"
+                        "{key:?} is none of buckets, accesses, quota, objects, requests-per-second, bytes-per-second, public, compliance and any-name; for another namespace, repeat the flag"
                     ));
                 }
             }
@@ -204,7 +217,7 @@ mod tests {
     fn namespace_has_default_limits_that_its_rule_replaces() {
         let plain: NamespaceRule = "web".parse().unwrap();
         assert_eq!(plain.quota_bytes, Some(100 << 30));
-        assert!(!plain.may_publish);
+        assert!(!plain.may_publish && !plain.may_lock_for_compliance && !plain.may_take_any_name);
         let expected = NamespaceRule {
             name: "*".to_owned(),
             buckets: 0,
@@ -214,10 +227,15 @@ mod tests {
             requests_per_second: Some(Limit {
                 max: NonZeroU32::new(5),
             }),
+            bytes_per_second: Some(Limit {
+                max: NonZeroU64::new(1 << 20),
+            }),
             may_publish: true,
-            may_take_any_name: false,
+            may_lock_for_compliance: true,
+            may_take_any_name: true,
         };
-        let typed = "*,buckets=0,accesses=3,quota=none,objects=none,requests-per-second=5,public=true,any-name=false";
+        let typed = "*,buckets=0,accesses=3,quota=none,objects=none,requests-per-second=5,bytes-per-second=1MiB,\
+                     public=true,compliance=true,any-name=true";
         assert_eq!(typed.parse(), Ok(expected));
     }
 

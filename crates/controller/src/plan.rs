@@ -18,6 +18,7 @@ use crate::options::Options;
 use crate::resource::Resource;
 use crate::resource::access::Access;
 use crate::resource::bucket::Bucket;
+use crate::resource::status::{Problem, Reason};
 
 pub(crate) use access::AccessPlan;
 pub(crate) use secret::{Credentials, SecretContent};
@@ -126,8 +127,22 @@ impl<'a> Plan<'a> {
         self.holders.get(&format!("{namespace}/{bucket}")).copied()
     }
 
-    /// Returns the highest level at which `namespace` may use a bucket of the owner with this id.
+    /// Fails if the administrator has suspended a namespace. Cairn itself rejects the keys of such a namespace.
+    fn check_active(&self, namespace: &str) -> Result<(), Problem> {
+        let owner = self.names.owner(namespace);
+        if self.inventory.suspended_owners.contains(&owner) {
+            return Err(Problem::new(
+                Reason::NamespaceSuspended,
+                "the administrator has suspended this namespace in Cairn: its keys and roles do not work, and its resources can only give up rights",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the highest level at which `namespace` may use a bucket of the owner with this id. A namespace that is
+    /// not served may use none. Its keys stay, so that a mistake in the list of namespaces can be undone.
     fn consent(&self, owner: &str, bucket: &str, namespace: &str) -> Option<Level> {
+        self.options.rule(namespace)?;
         if owner == ROOT_NAME {
             let shares = self.options.shares.iter();
             let shares =

@@ -50,9 +50,9 @@ class Controller(Case):
             flag(render(documented("Namespaces and limits")), "namespace"),
             [
                 "analytics,buckets=10,accesses=50,quota=50GiB,public=false,"
-                + "objects=1000000,requests-per-second=200,any-name=false",
+                + "objects=1000000,requests-per-second=200,bytes-per-second=50MiB",
                 "web,buckets=10,accesses=50,quota=1TiB,public=true,"
-                + "objects=1000000,requests-per-second=none,any-name=false",
+                + "objects=1000000,requests-per-second=none,bytes-per-second=50MiB,compliance=true,any-name=true",
             ],
         )
         shared = render(enabled(**documented("Buckets that exist already")["controller"]))

@@ -30,8 +30,8 @@ pub struct ControllerArguments {
     #[arg(long, value_name = "NAME", default_value = "us-east-1")]
     pub region: String,
     /// Namespace to serve, or * for all others. Limits may follow, by default as in
-    /// `web,buckets=20,accesses=50,quota=100GiB,public=false,any-name=true`. There are also `objects` and
-    /// `requests-per-second`. Repeat it for each namespace.
+    /// `web,buckets=20,accesses=50,quota=100GiB,public=false,compliance=false,any-name=false`. There are also
+    /// `objects`, `requests-per-second` and `bytes-per-second`. Repeat it for each namespace.
     #[arg(long, value_name = "NAME,LIMITS", required = true)]
     pub namespace: Vec<String>,
     /// Bucket of the root user that a namespace may use, as `BUCKET:NAMESPACE:read` or with `write`. Can be repeated.

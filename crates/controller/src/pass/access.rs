@@ -1,6 +1,6 @@
-//! Steps for one `BucketAccess`: its user or role, and then its Secret.
+//! Steps for one `BucketAccess`: the owner of its namespace, its user or role, and then its Secret.
 
-use cairn_provisioning::managed::{Applied, Change, Login, PrincipalSpec};
+use cairn_provisioning::managed::{Applied, Change, Inventory, Login, PrincipalSpec};
 use serde_json::Value;
 
 use super::Pass;
@@ -17,6 +17,7 @@ impl Pass<'_> {
     pub(super) async fn apply_access(
         &mut self,
         plan: &mut Plan<'_>,
+        inventory: &Inventory,
         resource: &Resource<Access>,
         status: &mut Status,
         is_due: bool,
@@ -33,6 +34,8 @@ impl Pass<'_> {
         } = plan
             .access(resource, spec)
             .map_err(|problem| describe_unapplied(plan, resource, &problem, status))?;
+        self.apply_owner(plan, inventory, &resource.metadata.namespace)
+            .await?;
         let held = plan.principal(&principal.name);
         let change = Change::Principal(principal.clone());
         let result = self.store.ensure(&self.names.manager, change, held).await;
@@ -42,13 +45,8 @@ impl Pass<'_> {
         let applied = self.settle(result)?;
         status.known_buckets = known_buckets;
         describe(&principal, &applied, status);
-        let problem = problem.or_else(|| {
-            applied
-                .missing_buckets
-                .first()
-                .map(String::as_str)
-                .map(missing)
-        });
+        let missing_bucket = applied.missing_buckets.first();
+        let problem = problem.or_else(|| missing_bucket.map(|bucket| missing(bucket)));
         // An application must not start before it has all its buckets. Later, it still needs its new keys.
         if problem.is_none() || status.secret_name.is_some() {
             let credentials =

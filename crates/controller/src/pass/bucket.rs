@@ -52,7 +52,8 @@ impl Pass<'_> {
         plan.check_public(resource)
     }
 
-    async fn apply_owner(
+    /// Creates the owner of a namespace, which bears its limits and its suspension, or updates its limits.
+    pub(super) async fn apply_owner(
         &mut self,
         plan: &Plan<'_>,
         inventory: &Inventory,

@@ -35,6 +35,7 @@ impl Plan<'_> {
         spec: &Access,
     ) -> Result<AccessPlan, Problem> {
         let namespace = &resource.metadata.namespace;
+        self.check_active(namespace)?;
         let mut plan = self.login(resource, spec)?;
         for reference in &spec.buckets {
             let level = reference.access.unwrap_or(Level::Read);

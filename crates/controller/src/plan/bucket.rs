@@ -26,17 +26,22 @@ impl Plan<'_> {
             if let Some(limit) = rule.requests_per_second {
                 quota.requests_per_second = limit.max;
             }
+            if let Some(limit) = rule.bytes_per_second {
+                quota.bytes_per_second = limit.max;
+            }
         }
         Owner { id, quota }
     }
 
     /// Returns the bucket that a resource requires.
     pub(crate) fn bucket(&self, resource: &Resource<Bucket>) -> Result<BucketSpec, Problem> {
+        self.check_active(&resource.metadata.namespace)?;
         let spec = resource.spec.as_ref().map_err(Problem::clone)?;
         resource
             .check_name()
             .map_err(|reason| Problem::new(Reason::InvalidSpec, reason))?;
         self.admit_bucket(resource)?;
+        self.check_lock(&resource.metadata.namespace, spec)?;
         let policy = if self.is_public(resource) {
             CannedPolicy::Download
         } else {
@@ -128,22 +133,33 @@ impl Plan<'_> {
         }
     }
 
-    /// Fails if a namespace may take only its default names, and this is none. Of the namespaces `shop` and `shop-eu`,
-    /// the names that begin with `shop-eu-` are the latter's.
-    fn check_own_name(&self, namespace: &str, name: &str) -> Result<(), Problem> {
-        if self
-            .options
-            .rule(namespace)
-            .is_some_and(|rule| rule.may_take_any_name)
-        {
-            return Ok(());
+    /// Fails if a bucket would lock objects beyond the administrator's reach, without the administrator's consent.
+    fn check_lock(&self, namespace: &str, spec: &Bucket) -> Result<(), Problem> {
+        let mode = spec.lock.as_ref().and_then(|lock| lock.mode.as_deref());
+        let is_compliance = mode.is_some_and(|mode| mode.eq_ignore_ascii_case("compliance"));
+        let rule = self.options.rule(namespace);
+        if is_compliance && !rule.is_some_and(|rule| rule.may_lock_for_compliance) {
+            return Err(Problem::new(
+                Reason::LockNotAllowed,
+                "nobody can lift a lock in the mode compliance: write governance, or have the administrator allow compliance in this namespace",
+            ));
         }
+        Ok(())
+    }
+
+    /// Fails for a default name of another namespace, and for a name outside the namespace's default names unless its
+    /// rule allows those. Of the namespaces `shop` and `shop-eu`, the names that begin with `shop-eu-` are the latter's.
+    fn check_own_name(&self, namespace: &str, name: &str) -> Result<(), Problem> {
+        let rule = self.options.rule(namespace);
+        let may_take_any_name = rule.is_some_and(|rule| rule.may_take_any_name);
         let mut starts = name
             .rmatch_indices('-')
             .filter_map(|(index, _)| name.get(..index));
         let is_known = |start: &&str| self.options.names(start) || self.usage.contains_key(*start);
         match starts.find(is_known) {
             Some(start) if start == namespace => Ok(()),
+            None if may_take_any_name => Ok(()),
+            Some(_) if may_take_any_name => Err(Problem::bucket_taken(name)),
             _ => Err(Problem::new(
                 Reason::BucketNameTaken,
                 format!(

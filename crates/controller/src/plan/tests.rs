@@ -363,10 +363,12 @@ fn namespace_without_any_name_gets_only_new_buckets_of_its_default_names() {
         ("shop/mine", "shop", false),
         ("shop-eu/mine", "shop-eu-orders", true),
         ("trusted/mine", "orders", true),
+        ("trusted/mine", "shop-eu-orders", false),
         ("web/old", "legacy", true),
     ] {
-        let mut world = World::new("*,any-name=false", json!({}));
-        world.options.namespaces.push("trusted".parse().unwrap());
+        let mut world = World::new("*", json!({}));
+        let trusted = "trusted,any-name=true".parse().unwrap();
+        world.options.namespaces.push(trusted);
         world.inventory.buckets[0].name = "legacy".to_owned();
         world.buckets = vec![
             resource(id, json!({"bucketName": name})),
@@ -378,6 +380,44 @@ fn namespace_without_any_name_gets_only_new_buckets_of_its_default_names() {
 }
 
 #[test]
+fn lock_that_nobody_can_lift_needs_the_administrator() {
+    for (rule, mode, expected) in [
+        ("*", "governance", None),
+        ("*", "Compliance", Some(Reason::LockNotAllowed)),
+        ("*,compliance=true", "compliance", None),
+    ] {
+        let world = World::new(rule, json!({"lock": {"mode": mode, "days": 1}}));
+        assert_eq!(world.bucket_problem(0), expected, "{rule} {mode}");
+    }
+}
+
+#[test]
+fn suspended_namespace_gets_nothing_and_can_still_give_up_rights() {
+    let mut world = World::new("*", json!({}));
+    world.apply("web/app", photos("write")).unwrap();
+    world.inventory.suspended_owners.push("c.web".to_owned());
+
+    assert_eq!(world.bucket_problem(0), Some(Reason::NamespaceSuspended));
+    for id in ["web/app", "web/second"] {
+        let problem = world.apply(id, photos("read")).err();
+        assert_eq!(problem, Some(Reason::NamespaceSuspended), "{id}");
+    }
+    assert_eq!(world.reduced().grants[0].level, Level::Read);
+}
+
+#[test]
+fn namespace_that_is_no_longer_served_loses_all_buckets_and_keeps_its_key() {
+    let mut world = World::new("web", json!({}));
+    world.apply("web/app", photos("write")).unwrap();
+
+    world.options.namespaces.clear();
+
+    let reduced = world.reduced();
+    assert!(reduced.grants.is_empty());
+    assert!(matches!(reduced.login, Login::Keys { kept, .. } if kept.len() == 1));
+}
+
+#[test]
 fn deleted_access_is_revoked_even_if_a_namesake_follows() {
     let mut world = World::new("*", json!({}));
     let name = world
@@ -385,7 +425,6 @@ fn deleted_access_is_revoked_even_if_a_namesake_follows() {
         .unwrap()
         .principal
         .name;
-    world.options.namespaces.clear();
     assert!(world.plan().revocations().is_empty());
     world.accesses[0].metadata.uid = "another".to_owned();
     assert_eq!(world.plan().revocations(), [Change::AbsentPrincipal(name)]);

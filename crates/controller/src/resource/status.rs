@@ -67,11 +67,13 @@ struct Condition {
 pub(crate) enum Reason {
     InvalidSpec,
     LimitReached,
+    NamespaceSuspended,
     NameInUse,
     Refused,
     StoreUnavailable,
     BucketNameTaken,
     PublicAccessNotAllowed,
+    LockNotAllowed,
     BucketNotFound,
     BucketNotShared,
     SecretConflict,

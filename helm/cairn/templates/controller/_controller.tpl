@@ -4,7 +4,7 @@ chart without the controller lacks them.
 */}}
 {{- define "cairn.controller" -}}
 {{- $defaults := dict "namespaces" (list "*") "definitions" "auto" "https" "auto" "serviceAccounts" true -}}
-{{- $_ := set $defaults "limits" (dict "buckets" 20 "accesses" 50 "quota" "100GiB" "public" false "anyName" true) -}}
+{{- $_ := set $defaults "limits" (dict "buckets" 20 "accesses" 50 "quota" "100GiB" "public" false "compliance" false "anyName" false) -}}
 {{- $_ = set $defaults "resources" (dict "requests" (dict "cpu" "10m" "memory" "32Mi") "limits" (dict "memory" "256Mi")) -}}
 {{- .Values.controller | default dict | deepCopy | mergeOverwrite $defaults | toYaml -}}
 {{- end }}
@@ -54,13 +54,14 @@ chart without the controller lacks them.
 {{- with dig "namespaceLimits" $namespace dict $controller | mergeOverwrite (deepCopy $controller.limits) }}
 - --namespace={{ $namespace }},buckets={{ int .buckets }},accesses={{ int .accesses }},quota={{ .quota }},public={{ .public }}
   {{- $limits := . }}
-  {{- range $key := list "objects" "requestsPerSecond" }}
+  {{- range $key := list "objects" "requestsPerSecond" "bytesPerSecond" }}
     {{- if hasKey $limits $key }}
       {{- $value := get $limits $key -}}
       ,{{ kebabcase $key }}={{ kindIs "string" $value | ternary $value (int64 $value) }}
     {{- end }}
   {{- end }}
-  {{- if not .anyName }},any-name=false{{ end }}
+  {{- if .compliance }},compliance=true{{ end }}
+  {{- if .anyName }},any-name=true{{ end }}
 {{- end }}
 {{- end }}
 {{- range $controller.shares }}

@@ -162,8 +162,8 @@ class Buckets(ControllerTest):
             lambda: app.write(secrets.token_hex()) == "OK" and "SlowDown" in str(statuses), "only the rate holds"
         )
 
-    def test_default_names_can_be_protected_and_doubtful_prefixes_draw_a_warning(self) -> None:
-        self.controller.deploy(limits={"anyName": False})
+    def test_default_names_are_protected_and_doubtful_prefixes_draw_a_warning(self) -> None:
+        self.controller.deploy()
         self.web.create(BUCKET, "theirs", bucketName=f"{self.shop.name}-orders")
         self.web.wait(BUCKET, "theirs", "BucketNameTaken")
 
@@ -196,7 +196,6 @@ class Buckets(ControllerTest):
         self.assertEqual(self.web.application("photos").variables, app.variables)
 
         self.controller.deploy(namespaces=[self.shop.name])
-        self.controller.wait_for_pass()
-        self.assertEqual(app.read(), "OK")
+        eventually(lambda: app.read() == "AccessDenied", "the namespace has lost its buckets")
         self.web.delete(ACCESS, "photos")
         app.wait_for_revocation()
