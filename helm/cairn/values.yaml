@@ -113,10 +113,11 @@ controller:
   enabled: false
   # Namespaces that it serves, and in which it may write Secrets. "*" is all. Named ones must exist.
   namespaces: ["*"]
-  # Limits of each namespace: its buckets, its BucketAccess resources, the size of all its objects (or none), whether
-  # its buckets may be public, and whether they may have names that do not begin with NAMESPACE-. You can add `objects`
-  # and `requestsPerSecond`, each a number or none. Without them, the limits of `cairn admin user quota` apply.
-  limits: {buckets: 20, accesses: 50, quota: 100GiB, public: false, anyName: true}
+  # Limits of each namespace: its buckets, its BucketAccess resources, the size of all its objects (or none), and
+  # whether its buckets may be public, have locks that nobody can lift, or have names that do not begin with NAMESPACE-.
+  # You can add `objects`, `requestsPerSecond` and `bytesPerSecond` (such as 50MiB), or none for each. Without them,
+  # the limits of `cairn admin user quota` apply.
+  limits: {buckets: 20, accesses: 50, quota: 100GiB, public: false, compliance: false, anyName: false}
   # Limits that differ, such as {web: {quota: 1TiB, public: true}}.
   namespaceLimits: {}
   # Buckets of the root user that a namespace may use, such as [{bucket: datasets, namespace: ml, access: read}].
@@ -458,7 +459,8 @@ s3:
     dnsNames: []
 
 # Accounts, users and buckets that must exist, as in docs/reference/provisioning.md. The gateways apply changes without a
-# restart. Nothing is deleted unless its entry has `absent: true`.
+# restart. Nothing is deleted unless its entry has `absent: true`. An entry that would delete objects or lower a
+# protection waits for `cairn admin provision FILE --yes`.
 provisioning:
   accounts: []
   #  - {id: "111122223333", name: acme, access_key: acme-root, secret_key: choose-a-long-secret}

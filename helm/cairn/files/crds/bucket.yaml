@@ -79,7 +79,7 @@ spec:
                       message: a default retention needs mode, and either days or years
                   properties:
                     mode:
-                      description: With governance, the store's administrator can lift the protection. With compliance, nobody can.
+                      description: With governance, the store's administrator can lift the protection. With compliance, nobody can, so the administrator must allow it.
                       type: string
                       enum: [governance, compliance]
                     days: {description: Retention in days., type: integer, minimum: 1, maximum: 36500}
