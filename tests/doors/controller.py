@@ -54,7 +54,8 @@ def running(store: Store, *shared: str, limits: str = "") -> Iterator[Controller
     keys = {"CAIRN_ROOT_ACCESS_KEY": store.access_key, "CAIRN_ROOT_SECRET_KEY": store.secret_key}
     with serving(ApiServer()) as api, log_file.open("wb") as log:
         command = [store.binary, "controller", f"--name={name}", "--cluster-id=doors", f"--api-server={api.url}"]
-        command += [f"--console-address={store.console}", f"--endpoint={store.endpoint}", f"--namespace=*{limits}"]
+        command += [f"--console-address={store.console}", f"--endpoint={store.endpoint}"]
+        command += [f"--namespace=*,any-name=true{limits}"]
         command += [f"--share={bucket}:web:write" for bucket in shared]
         with subprocess.Popen(command, env=keys, stdin=subprocess.DEVNULL, stdout=log, stderr=log) as process:
             try:

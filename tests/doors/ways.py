@@ -372,6 +372,12 @@ def a_namespace_deletes_its_access(visit: Visit) -> Revocation:
 
 
 @way(Need.SIGNATURE)
+def the_namespace_is_suspended(visit: Visit) -> Revocation:
+    controller, _ = add_access(visit)
+    return lambda: visit.store.admin("user", "set", f"{controller.name}.web", "--suspended", "true")
+
+
+@way(Need.SIGNATURE)
 def an_invalid_access_revokes_its_key(visit: Visit) -> Revocation:
     controller, entries = add_access(visit)
     spec = {"buckets": entries, "keyGeneration": 2, "revokeKeysBefore": 2} | MISTAKE
