@@ -5,10 +5,11 @@ mod session;
 mod subject;
 
 use std::fmt;
+use std::sync::Arc;
 
 use crate::arn::{AccountNumber, Arn, ArnKind, Convention};
 use crate::context::Context;
-use crate::policy::Policy;
+use crate::policy::{Bound, Policy};
 use crate::user_names::UserNames;
 
 pub use cairn_types::account::{CanonicalId, CanonicalIdError};
@@ -122,6 +123,19 @@ impl Identity {
                 owner: self.id.clone(),
                 display_name: self.display_name.clone(),
             });
+        }
+        identity
+    }
+
+    /// Returns the identity with [`Policy::bounded`] applied to the policies and the boundary of its subject.
+    #[must_use]
+    pub fn bounded(&self, bound: Bound) -> Self {
+        let mut identity = self.clone();
+        let Permissions {
+            policies, boundary, ..
+        } = &mut identity.permissions;
+        for named in policies.iter_mut().chain(boundary) {
+            named.policy = Arc::new(named.policy.bounded(bound));
         }
         identity
     }

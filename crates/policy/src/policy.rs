@@ -6,6 +6,7 @@
 //! The cost of parsing and evaluation is bounded. [`Policy::parse`] rejects large documents, and a match
 //! takes at most pattern length × text length steps.
 
+mod bound;
 mod condition;
 mod error;
 mod json;
@@ -30,6 +31,7 @@ use crate::context::{Context, KeySource};
 use crate::requester::{PrincipalMatch, Requester};
 use crate::resource::Resource;
 
+pub use bound::Bound;
 pub use error::PolicyError;
 pub use json::compact;
 pub use mistakes::{Mistake, intended_action, mistakes_in};
