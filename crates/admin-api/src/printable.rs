@@ -1,4 +1,9 @@
 //! Makes the text of users and other servers safe to show, and safe in the commands that Cairn proposes.
+//!
+//! In Cairn's messages, backticks enclose commands. Text of others enters a message through [`foreign`], and a command
+//! through [`quote`]. Neither returns a backtick, so such text can neither begin a command nor end one.
+
+use std::fmt::Display;
 
 pub use cairn_runtime::printable::{is_unsafe, json, line, name, text};
 
@@ -39,18 +44,24 @@ pub fn in_words(raw: &str) -> String {
     plain
 }
 
+/// Returns a text of a user or of another server as a part of a message: one line, without backticks.
+pub fn foreign(text: impl Display) -> String {
+    line(&text.to_string()).replace('`', "⟨U+0060⟩")
+}
+
 /// Returns a text as one word of a shell.
 pub fn quote(word: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:,@%+".contains(&byte);
     if !word.is_empty() && word.bytes().all(is_plain) {
         word.to_owned()
-    } else if word.split([' ', '\n']).all(|part| name(part) == part) {
+    } else if !word.contains('`') && word.split([' ', '\n']).all(|part| name(part) == part) {
         format!("'{}'", word.replace('\'', r"'\''"))
     } else {
         // Invisible characters could disguise the line, or act on the terminal into which it is pasted.
         let escaped = word.as_bytes().escape_ascii().to_string();
         // In a shell without this form of quotes, `\'` would end the word.
-        format!("$'{}'", escaped.replace(r"\'", r"\x27"))
+        let escaped = escaped.replace(r"\'", r"\x27");
+        format!("$'{}'", escaped.replace('`', r"\x60"))
     }
 }
 
@@ -89,6 +100,12 @@ mod tests {
         ] {
             assert_eq!(in_words(raw), expected);
         }
+    }
+
+    #[test]
+    fn text_of_others_neither_begins_nor_ends_a_command() {
+        assert_eq!(foreign("run `a`\n"), "run ⟨U+0060⟩a⟨U+0060⟩⟨U+000A⟩");
+        assert_eq!(quote("a` or `b"), r"$'a\x60 or \x60b'");
     }
 
     #[test]

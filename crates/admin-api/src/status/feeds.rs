@@ -90,7 +90,7 @@ impl ConsumerStatus {
             "{} of bucket {} to {}",
             self.kind,
             self.bucket,
-            printable::line(&self.name)
+            printable::foreign(&self.name)
         )
     }
 }

@@ -169,7 +169,7 @@ impl fmt::Display for EventsStatus {
                     "{} fails since {}: {}",
                     consumer.subject(),
                     Time(since),
-                    printable::line(error)
+                    printable::foreign(error)
                 )?;
             }
         }
@@ -206,7 +206,7 @@ fn consumers_table(consumers: &[ConsumerStatus]) -> String {
 }
 
 fn movement_text(moved: &CursorMoved) -> String {
-    let target = printable::line(&moved.target);
+    let target = printable::foreign(&moved.target);
     let from = moved.from;
     let to = moved.to;
     if from == to {

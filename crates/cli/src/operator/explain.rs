@@ -50,7 +50,7 @@ fn parse_pair(typed: &str) -> Result<(String, String), &'static str> {
 
 impl Text for Explanation {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{}", printable::line(&self.reason))?;
+        writeln!(f, "{}", printable::foreign(&self.reason))?;
         writeln!(f, "  principal  {}", self.principal)?;
         writeln!(f, "  action     {}", self.action)?;
         writeln!(f, "  resource   {}", self.resource)?;
@@ -60,7 +60,7 @@ impl Text for Explanation {
             label = "";
         }
         for mistake in &self.mistakes {
-            writeln!(f, "warning: {}", printable::line(mistake))?;
+            writeln!(f, "warning: {}", printable::foreign(mistake))?;
         }
         Ok(())
     }

@@ -203,7 +203,7 @@ impl fmt::Display for Comparison {
         write!(
             f,
             "compared {versions} with {}: {differences}",
-            printable::line(&self.destination)
+            printable::foreign(&self.destination)
         )?;
         skipped_text(&self.skipped).map_or(Ok(()), |text| write!(f, "; {text}"))
     }
@@ -270,7 +270,7 @@ fn skipped_text(skipped: &BTreeMap<Omission, u64>) -> Option<String> {
 /// Returns a line for each state that the backlog does not show.
 fn remarks(one: &BucketDestination) -> Vec<String> {
     let status = &one.status;
-    let cause = status.last_failure.as_deref().unwrap_or("unknown");
+    let cause = printable::foreign(status.last_failure.as_deref().unwrap_or("unknown"));
     let remarks = [
         status
             .resync
@@ -282,7 +282,7 @@ fn remarks(one: &BucketDestination) -> Vec<String> {
         status
             .error
             .as_ref()
-            .map(|error| format!("fails and is retried: {error}")),
+            .map(|error| format!("fails and is retried: {}", printable::foreign(error))),
         (status.failed_versions > 0).then(|| {
             format!(
                 "{} failed since the last resync; last cause: {cause}. To send again: cairn admin replication resync {} --wait",
