@@ -60,7 +60,7 @@ pub(crate) async fn test(admin: &Admin, request: TargetName) -> Result<Target, C
         Ok(()) => Ok(target.into()),
         Err(error) => Err(ChangeError::Refused(format!(
             "target {name} has not acknowledged the test event: {}",
-            printable::line(&error)
+            printable::foreign(&error)
         ))),
     }
 }

@@ -5,6 +5,7 @@
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::partial_restore::{Action, Plan, Restore};
+use cairn_admin_api::printable::foreign;
 use cairn_types::id::{Order, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::WriteCondition;
@@ -58,7 +59,7 @@ impl KeyRestorer<'_> {
             let treating = self.treat(entry, &key, &mut present, &mut actions);
             match Box::pin(treating).await {
                 Ok(()) => {}
-                Err(Failure::Skip(reason)) => actions.push(skip(reason)),
+                Err(Failure::Skip(reason)) => actions.push(skip(foreign(reason))),
                 Err(Failure::Overtaken) => actions.push(skip(OVERTAKEN.to_owned())),
                 Err(Failure::Stop(error)) => return Err(error),
             }

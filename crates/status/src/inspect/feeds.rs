@@ -110,7 +110,10 @@ fn is_prompt(consumer: &Consumer) -> bool {
 
 fn delay(consumer: &Consumer, status: &ConsumerStatus, subject: &Subject) -> Option<Finding> {
     if let Some(error) = &status.error {
-        let cause = format!("{subject} fails and is retried: {}", printable::line(error));
+        let cause = format!(
+            "{subject} fails and is retried: {}",
+            printable::foreign(error)
+        );
         return Some(FindingKind::ConsumerFailing.about(subject.clone(), cause));
     }
     (is_prompt(consumer) && status.seconds_behind > LAG_SECONDS_MAX).then(|| {

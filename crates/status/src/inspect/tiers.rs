@@ -23,7 +23,7 @@ pub(crate) fn add(status: &mut ClusterStatus, state: &TierState) {
         for failure in failures {
             let tier = &failure.tier;
             let requests = &failure.requests;
-            let reason = printable::line(&failure.reason);
+            let reason = printable::foreign(&failure.reason);
             let cause = format!("{requests}{origin} to the cold tier {tier} fail ({reason})");
             failing.entry(tier).or_insert_with(|| broken(tier, cause));
         }
@@ -60,7 +60,7 @@ fn broken(tier: &str, cause: String) -> Finding {
 fn check_comparison(counts: &TierCounts) -> Option<Finding> {
     let tier = &counts.tier;
     if let Some(error) = &counts.error {
-        let reason = printable::line(error);
+        let reason = printable::foreign(error);
         let cause = format!("the cold tier {tier} cannot be compared with the metadata ({reason})");
         return Some(broken(tier, cause));
     }

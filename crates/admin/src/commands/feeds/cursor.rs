@@ -129,7 +129,7 @@ fn choose(
     all.retain(|(_, consumer)| consumer.id.kind == ConsumerKind::Notification);
     let names: Vec<String> = all
         .iter()
-        .map(|(_, one)| printable::line(&one.id.name))
+        .map(|(_, one)| printable::foreign(&one.id.name))
         .collect();
     if let Some(typed) = &request.target {
         let target = cairn_events::target_name(typed);

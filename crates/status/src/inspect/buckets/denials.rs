@@ -338,8 +338,28 @@ fn warning(
 ) -> Option<Finding> {
     let mut mistakes = mistakes_in(document, attachment).into_iter();
     let mistake = mistakes.find(|mistake| mistake.is_void_denial)?;
+    let mistake = printable::foreign(mistake);
+    let title = printable::foreign(title);
     let message = format!(
         "a Deny in {title} does not deny what it names. {mistake} Store a corrected policy with `{command}FILE`"
     );
     Some(FindingKind::DenyIneffective.about(title, printable::line(&message)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_cairns_own_command_stands_between_backticks() {
+        let document = r#"{"Statement": {"Effect": "Deny", "Action": "s3:GetObject", "Resource": "*",
+            "Condition": {"StringEquals": {"aws:x, so run `false`": "a"}}}}"#;
+        let command = format!("store {} ", quote("path/` or `false"));
+
+        let found = warning("`a`", document.as_bytes(), Attachment::Identity, &command);
+
+        let message = found.unwrap().message;
+        let commands: Vec<&str> = message.split('`').skip(1).step_by(2).collect();
+        assert_eq!(commands, [format!("{command}FILE")], "{message}");
+    }
 }
