@@ -64,6 +64,11 @@ impl ImportError {
     }
 }
 
+/// Returns a text of the source as one line, without the backticks that would make a part of it a command.
+pub(crate) fn plain(text: &str) -> String {
+    text.replace(char::is_control, " ").replace('`', "'")
+}
+
 /// Returns the status with which the source has rejected a request.
 pub(crate) fn status_of(error: &RequestError) -> Option<u16> {
     error.status().map(|status| status.as_u16())
@@ -92,7 +97,7 @@ impl From<io::Error> for ImportError {
 
 impl From<RequestError> for ImportError {
     fn from(error: RequestError) -> Self {
-        let text = error_chain(&error);
+        let text = plain(&error_chain(&error));
         if let Some(region) = error.rejection().and_then(Rejection::region) {
             Self::Refused(format!(
                 "the bucket is in the region {region:.64}: import it with that region's URL and --region {region:.64}"

@@ -182,7 +182,7 @@ async fn check_key(engine: &Engine, translation: &mut Translation<'_>) -> Result
             .iter()
             .any(|key| key.name == name)
         {
-            translation.note(format!(
+            translation.advise(format!(
                 "encryption: nothing can be copied without the key {name}; unless Vault has it, run \
                  `cairn admin key create {name}`"
             ));

@@ -47,7 +47,7 @@ pub(super) fn review(translation: &mut Translation<'_>, owner: &CanonicalId) {
         }
     }
     if !here.documents.contains_key(&DocumentKind::Import) {
-        translation.note(format!(
+        translation.advise(format!(
             "access: the bucket exists here already, and its grants stay; `cairn admin access {bucket}` shows who can use it"
         ));
     }
@@ -55,7 +55,7 @@ pub(super) fn review(translation: &mut Translation<'_>, owner: &CanonicalId) {
 
 fn note_kept(translation: &mut Translation<'_>, name: &str, command: &str) {
     let bucket = translation.bucket;
-    translation.note(format!(
+    translation.advise(format!(
         "{name}: the setting of the bucket here is kept, and applies to the imported objects; check it with \
          `aws s3api {command} --bucket {bucket}`"
     ));

@@ -24,6 +24,7 @@ use serde::Deserialize;
 
 use super::read::{Reading, Setting, SourceSettings};
 use super::{HELD_BACK, lifecycle, notifications, policy, xml};
+use crate::error::plain;
 use crate::plan::BucketPlan;
 
 /// Settings of a source in the terms of this cluster.
@@ -93,9 +94,13 @@ impl<'a> Translation<'a> {
         translation
     }
 
-    /// Adds a note, unless it is a repetition.
+    /// Adds a note, unless it is a repetition. The note may quote the source, so it cannot have a command.
     pub(super) fn note(&mut self, text: impl AsRef<str>) {
-        let text = text.as_ref().replace(char::is_control, " ");
+        self.advise(plain(text.as_ref()));
+    }
+
+    /// Like `note`, for a text of Cairn's own, in which backticks enclose commands.
+    pub(super) fn advise(&mut self, text: String) {
         if !self.plan.notes.contains(&text) {
             self.plan.notes.push(text);
         }
@@ -136,7 +141,7 @@ impl<'a> Translation<'a> {
                 if response.headers.contains_key(crate::INHERITED_HEADER) =>
             {
                 self.remove(setting);
-                let text = "the source encrypts by its cluster's default; new objects here follow `encryption.enabled`";
+                let text = "the source encrypts by its cluster's default; new objects here follow encryption.enabled";
                 (text.to_owned(), false)
             }
             Reading::Present(response, root) => match self.carry(setting, response, root) {
@@ -156,7 +161,8 @@ impl<'a> Translation<'a> {
                 self.note(format!("{name}: passed over ({skip}), because it {text}"));
             }
             Some(skip) => self.plan.obstacles.push(format!(
-                "{name}: {text} (to go on without it, {})",
+                "{name}: {} (to go on without it, {})",
+                plain(&text),
                 skip.advice()
             )),
             None => self.note(format!("{name}: {text}")),
