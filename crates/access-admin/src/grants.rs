@@ -45,7 +45,7 @@ pub use model::{
     Person, PersonKind, Revoked, Right, Scope,
 };
 pub use name::check_name;
-pub use new_readers::{FileLocation, NewReaders};
+pub use new_readers::{FileLocation, NewReaders, ReaderComparison};
 
 /// Inputs of decisions that only the gateway's code can supply.
 pub trait RuleSource: Send + Sync {

@@ -1,20 +1,24 @@
 //! Finds the people who could read files in a new location, and could not where and when the files were before.
+//!
+//! A sender is cleared only by a proof: nothing that decides about the sender has changed, or for each real key, the
+//! most that the sender might be allowed now is no more than the least that it was allowed before.
 
-use std::time::Duration;
+mod roles;
+mod side;
 
 use cairn_admin_api::ChangeError;
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_identity::Directory;
 use cairn_policy::Identity;
-use cairn_runtime::timer_now;
+use cairn_policy::policy::Bound;
 use cairn_types::name::ObjectKey;
 use futures::future::BoxFuture;
 
-use super::probe::{Probe, UsualConditions};
-use super::{Grants, Holder, Person, held};
+use super::{Grants, Holder};
+use side::{Reader, Side};
 
-/// Time after which a comparison is given up. Whoever writes a policy can make each decision slow.
-const COMPARISON_TIMEOUT: Duration = Duration::from_secs(5);
+/// Name of the senders without a key.
+const EVERYBODY: &str = "everybody";
 
 /// Folder or file, with all that decides who may read it.
 #[derive(Clone, Copy)]
@@ -27,96 +31,174 @@ pub struct FileLocation<'a> {
     pub directory: &'a Directory,
 }
 
-/// Senders who gain the right to read.
-pub enum NewReaders {
-    /// Requests without a key gain it.
-    Everybody,
-    /// These users and roles gain it. The list may be empty.
-    People(Vec<Person>),
+/// Names of the senders who are not cleared.
+#[derive(Default)]
+pub struct NewReaders {
+    /// Senders who gain the right to read a file.
+    pub certain: Vec<String>,
+    /// Senders who may gain it, depending on conditions, sessions, the ACLs of objects, or who assumes a role.
+    pub uncertain: Vec<String>,
+}
+
+/// Comparison in progress, which needs the keys of the files until it is decided.
+pub struct ReaderComparison {
+    former: Side,
+    present: Side,
+    undecided: Vec<Sender>,
+    readers: NewReaders,
+}
+
+/// Sender at both times. A reader that is `None` has only the rights of everybody.
+struct Sender {
+    name: String,
+    former: Option<Reader>,
+    present: Option<Reader>,
+    /// Whether this is a role that others may assume than before.
+    is_opened_role: bool,
+}
+
+/// User or role that exists now.
+struct Member<'a> {
+    holder: Holder<'a>,
+    present: Identity,
+    /// `None` if it did not exist before. Ids are never reused, so an earlier namesake does not count.
+    former: Option<(Holder<'a>, Identity)>,
 }
 
 impl Grants {
-    /// Compares who may read the files at `after` with who could at `before`. The ACLs and tags of single objects do
-    /// not count. `trusted_owner` is the canonical id of an owner whose users and roles are left out.
+    /// Begins to compare who may read the files at `after` with who could at `before`. `trusted_owner` is the
+    /// canonical id of an owner whose users and roles are left out. Whoever writes a policy can make this slow, so the
+    /// caller needs a timeout.
     ///
     /// # Errors
-    /// `Refused` if that takes too long, or the metadata is unavailable.
-    pub fn new_readers<'a>(
+    /// A policy or an identity cannot be read.
+    pub fn compare_readers<'a>(
         &'a self,
         before: FileLocation<'a>,
         after: FileLocation<'a>,
         trusted_owner: Option<&'a str>,
-    ) -> BoxFuture<'a, Result<NewReaders, ChangeError>> {
+    ) -> BoxFuture<'a, Result<ReaderComparison, ChangeError>> {
         Box::pin(async move {
-            let deadline = timer_now() + COMPARISON_TIMEOUT;
-            let conditions = UsualConditions::new(&*self.source)?;
-            let former_rules = self.source.rules(before.bucket, None).await?;
-            let present_rules = self.source.rules(after.bucket, None).await?;
-            let former = Probe {
-                bucket: &before.bucket.bucket.name,
-                path: before.path,
-                rules: &*former_rules,
-                conditions: &conditions,
-                identity: None,
-                with_own: true,
+            let mut comparison = ReaderComparison {
+                former: Side::new(&*self.source, before, Bound::Lower).await?,
+                present: Side::new(&*self.source, after, Bound::Upper).await?,
+                undecided: Vec::new(),
+                readers: NewReaders::default(),
             };
-            let present = Probe {
-                bucket: &after.bucket.bucket.name,
-                path: after.path,
-                rules: &*present_rules,
-                ..former
-            };
-            if gains(former, present, &[]) {
-                return Ok(NewReaders::Everybody);
+            let is_same_location = comparison.present.is_like(&comparison.former);
+            if comparison.present.revives_acls_of(&comparison.former) {
+                comparison.readers.uncertain.push(EVERYBODY.to_owned());
+            } else if !is_same_location {
+                comparison.add(Sender {
+                    name: EVERYBODY.to_owned(),
+                    former: None,
+                    present: None,
+                    is_opened_role: false,
+                });
             }
-            let mut people = Vec::new();
-            for holder in Holder::all(after.directory) {
+            let members = self.members(before.directory, after.directory).await?;
+            let opened = roles::opened(before.directory, after.directory, &members).await;
+            for member in &members {
                 tokio::task::yield_now().await;
-                if timer_now() > deadline {
-                    return Err(ChangeError::refused(
-                        "the policies take too long to compare",
-                    ));
-                }
-                let identity = holder.identity(&self.identities, after.directory)?;
-                if trusted_owner == Some(identity.id.as_str()) {
+                let is_opened = opened.contains(&member.holder.entity().id);
+                let is_unchanged = is_same_location && !member.is_changed() && !is_opened;
+                if is_unchanged || trusted_owner == Some(member.present.id.as_str()) {
                     continue;
                 }
-                // Ids are never reused, so a later user of the same name had only the rights of everybody.
-                let earlier = Holder::by_id(before.directory, &holder.entity().id);
-                let earlier = earlier.map(|one| one.identity(&self.identities, before.directory));
-                let earlier = earlier.transpose()?;
-                let mut grants = held::entries(holder.permissions());
-                grants.retain(|grant| grant.bucket == present.bucket.as_str());
-                let folders: Vec<_> = grants.into_iter().map(|grant| grant.folder).collect();
-                let present = sent_by(present, Some(&identity));
-                if gains(sent_by(former, earlier.as_ref()), present, &folders) {
-                    people.push(holder.person(after.directory));
-                }
+                let former = member.former.as_ref().filter(|_| !is_opened);
+                let sender = Sender {
+                    name: member.holder.person(after.directory).to_string(),
+                    former: former
+                        .map(|(holder, identity)| comparison.former.reader(*holder, identity)),
+                    present: Some(comparison.present.reader(member.holder, &member.present)),
+                    is_opened_role: is_opened && member.former.is_some(),
+                };
+                comparison.add(sender);
             }
-            Ok(NewReaders::People(people))
+            Ok(comparison)
         })
     }
-}
 
-const fn sent_by<'a>(probe: Probe<'a>, identity: Option<&'a Identity>) -> Probe<'a> {
-    Probe { identity, ..probe }
-}
-
-/// Whether the sender may read a key of `present`, and could not read its counterpart in `former`. `folders` are those
-/// of the sender's grants in the present bucket.
-fn gains(former: Probe<'_>, present: Probe<'_>, folders: &[String]) -> bool {
-    let moved = |key: &ObjectKey, from: &str, to: &str| {
-        let rest = key.as_str().strip_prefix(from)?;
-        ObjectKey::parse(&format!("{to}{rest}")).ok()
-    };
-    let mut keys = present.keys();
-    let reached = folders.iter().filter(|one| present.is_reached_by(one));
-    keys.extend(reached.filter_map(|folder| present.key_in(folder)));
-    for key in former.keys() {
-        keys.extend(moved(&key, former.path, present.path));
+    async fn members<'a>(
+        &self,
+        before: &'a Directory,
+        after: &'a Directory,
+    ) -> Result<Vec<Member<'a>>, ChangeError> {
+        let mut members = Vec::new();
+        for holder in Holder::all(after) {
+            tokio::task::yield_now().await;
+            let former = match Holder::by_id(before, &holder.entity().id) {
+                Some(earlier) => Some((earlier, earlier.identity(&self.identities, before)?)),
+                None => None,
+            };
+            members.push(Member {
+                holder,
+                present: holder.identity(&self.identities, after)?,
+                former,
+            });
+        }
+        Ok(members)
     }
-    keys.iter().any(|key| {
-        let counterpart = moved(key, present.path, former.path);
-        counterpart.is_some_and(|counterpart| present.reading(key) > former.reading(&counterpart))
-    })
+}
+
+impl ReaderComparison {
+    /// Whether no further key can change the result.
+    pub fn is_decided(&self) -> bool {
+        self.undecided.is_empty()
+    }
+
+    /// Compares the readers of one file, given its former key.
+    pub fn examine<'a>(&'a mut self, former_key: &'a ObjectKey) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            // A file without a valid new key is not restored.
+            let Some(key) = self.present.counterpart(&self.former, former_key) else {
+                return;
+            };
+            for sender in std::mem::take(&mut self.undecided) {
+                tokio::task::coop::consume_budget().await;
+                let former = sender.former.as_ref();
+                let present = sender.present.as_ref();
+                if !self.present.bound_allows(present, &key)
+                    || self.former.bound_allows(former, former_key)
+                {
+                    self.undecided.push(sender);
+                    continue;
+                }
+                let is_certain = !sender.is_opened_role
+                    && self.present.allows(present, &key)
+                    && !self.former.allows(former, former_key);
+                let is_everybody = present.is_none();
+                if is_certain {
+                    self.readers.certain.push(sender.name);
+                } else {
+                    self.readers.uncertain.push(sender.name);
+                }
+                if is_everybody {
+                    self.undecided.clear();
+                    return;
+                }
+            }
+        })
+    }
+
+    /// Returns the result. Unless the comparison is decided, it must have examined all files.
+    pub fn finish(self) -> NewReaders {
+        self.readers
+    }
+
+    /// Adds a sender, unless it can read none of the files now, or could read all of them before.
+    fn add(&mut self, sender: Sender) {
+        if self.present.bound_for_all(sender.present.as_ref()) != Some(false)
+            && self.former.bound_for_all(sender.former.as_ref()) != Some(true)
+        {
+            self.undecided.push(sender);
+        }
+    }
+}
+
+impl Member<'_> {
+    fn is_changed(&self) -> bool {
+        let former = self.former.as_ref();
+        former.is_none_or(|(_, identity)| *identity != self.present)
+    }
 }

@@ -41,15 +41,6 @@ enum Circumstances {
     Best,
 }
 
-/// Extent to which a sender may read a key, the least first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Reading {
-    Denied,
-    /// Only under conditions, such as from certain addresses.
-    Conditional,
-    Allowed,
-}
-
 /// Sender, and the location in a bucket that is examined.
 #[derive(Clone, Copy)]
 pub(super) struct Probe<'a> {
@@ -153,23 +144,14 @@ impl Probe<'_> {
         openings
     }
 
-    /// Returns the extent to which the sender may read any version of a key.
-    pub(super) fn reading(&self, key: &ObjectKey) -> Reading {
-        let is_allowed = |circumstances| {
-            ACTIONS.into_iter().any(|(right, action)| {
-                right == Right::Read
-                    && self
-                        .evaluate(action, key, circumstances, decide)
-                        .is_allowed()
-            })
-        };
-        if is_allowed(Circumstances::Usual) {
-            Reading::Allowed
-        } else if is_allowed(Circumstances::Best) {
-            Reading::Conditional
-        } else {
-            Reading::Denied
-        }
+    /// Whether the sender may read any version of a key with an ordinary request.
+    pub(super) fn may_read(&self, key: &ObjectKey) -> bool {
+        ACTIONS.into_iter().any(|(right, action)| {
+            right == Right::Read
+                && self
+                    .evaluate(action, key, Circumstances::Usual, decide)
+                    .is_allowed()
+        })
     }
 
     /// Reduces the rights of a grant to those that the sender has, and names the obstacles in its folder, which

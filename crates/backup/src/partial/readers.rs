@@ -2,18 +2,23 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
-use cairn_access_admin::grants::{FileLocation, NewReaders};
+use cairn_access_admin::grants::{FileLocation, NewReaders, ReaderComparison};
 use cairn_admin_api::ChangeError;
-use cairn_admin_api::partial_restore::{Plan, Restore};
+use cairn_admin_api::partial_restore::{Cursor, Plan, Restore};
+use cairn_admin_api::printable::foreign;
 use cairn_admin_api::units::listed;
 use cairn_cluster_client::settings::BucketWithSettings;
-use cairn_s3::replication::Configuration;
+use cairn_s3::replication::{Configuration, Rule};
 use cairn_s3::xml::replication::parse_replication;
 use cairn_types::settings::{BucketSettings, DocumentKind};
 
-use super::saved::SavedBucket;
+use super::saved::{PAGE_LEN_MAX, SavedBucket};
 use super::store::RunningStore;
+
+/// Time after which the readers count as unknown. Whoever writes a policy can make each decision slow.
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the notes on who gets the files in `destination`, which exists unless the plan creates it. Refuses a restore
 /// that gives them to others than before, unless the operator has allowed that.
@@ -53,10 +58,7 @@ pub(super) async fn check(
     };
     let mut concerns = Vec::new();
     match Box::pin(compare(store, saved, plan, after, trusted_owner)).await {
-        Ok(None) => {}
-        Ok(Some(readers)) => concerns.push(format!(
-            "in {name}, these files become readable for {readers}, who could not read them at the time of the backup"
-        )),
+        Ok(readers) => concerns.extend(reader_concerns(name, &readers)),
         Err(ChangeError::Refused(reason)) => concerns.push(format!(
             "it is not known who gains access to these files in {name}, because {reason}"
         )),
@@ -110,7 +112,7 @@ async fn replication_concern(
         format!(
             "{} replicates these files to {}, which did not get them at the time of the backup",
             plan.to_bucket,
-            listed(&receivers)
+            foreign(listed(&receivers))
         )
     }))
 }
@@ -123,8 +125,8 @@ fn replication_of(settings: &BucketSettings) -> Option<Configuration> {
     }
 }
 
-/// Returns the ARNs of the buckets to which `present` sends restored keys whose originals `former` did not send there.
-/// Conditions on tags do not count.
+/// Returns the ARNs of the buckets to which `present` sends restored keys whose originals `former` did not
+/// certainly send there.
 fn new_receivers(former: &Configuration, present: &Configuration, plan: &Plan) -> BTreeSet<String> {
     let mut receivers = BTreeSet::new();
     for rule in present.enabled_rules() {
@@ -134,10 +136,9 @@ fn new_receivers(former: &Configuration, present: &Configuration, plan: &Plan) -
             _ if plan.to_path.starts_with(prefix) => plan.from_path.clone(),
             _ => continue,
         };
-        let was_sent = former.enabled_rules().any(|earlier| {
-            earlier.destination.bucket == rule.destination.bucket
-                && original.starts_with(earlier.filter.prefix())
-        });
+        let was_sent = former
+            .enabled_rules()
+            .any(|earlier| original.starts_with(earlier.filter.prefix()) && covers(earlier, rule));
         if !was_sent {
             receivers.insert(rule.destination.bucket.clone());
         }
@@ -145,14 +146,22 @@ fn new_receivers(former: &Configuration, present: &Configuration, plan: &Plan) -
     receivers
 }
 
-/// Names those who may read the files at `after`, and could not in the point; `None` if there is nobody.
+/// Whether `earlier` sends all that `rule` sends, to the same receiver, apart from the prefixes of both.
+fn covers(earlier: &Rule, rule: &Rule) -> bool {
+    let mut required_tags = earlier.filter.tags.iter();
+    earlier.destination.bucket == rule.destination.bucket
+        && required_tags.all(|tag| rule.filter.tags.contains(tag))
+        && (earlier.kms_objects == rule.kms_objects || earlier.kms_objects == Some(true))
+}
+
+/// Finds those who may read the files at `after`, and could not in the point. `Refused` means that this is unknown.
 async fn compare(
     store: &RunningStore,
     saved: &SavedBucket<'_>,
     plan: &Plan,
     after: FileLocation<'_>,
     trusted_owner: Option<&str>,
-) -> Result<Option<String>, ChangeError> {
+) -> Result<NewReaders, ChangeError> {
     let bucket = BucketWithSettings {
         bucket: Arc::new(saved.entry.clone()),
         settings: saved.settings().await?,
@@ -163,19 +172,56 @@ async fn compare(
         path: &plan.from_path,
         directory: &directory,
     };
-    Ok(
-        match store
-            .grants
-            .new_readers(before, after, trusted_owner)
-            .await?
-        {
-            NewReaders::Everybody => Some("everybody".to_owned()),
-            NewReaders::People(people) => {
-                let names: Vec<_> = people.iter().map(ToString::to_string).collect();
-                (!names.is_empty()).then(|| listed(&names))
-            }
-        },
-    )
+    let comparing = async {
+        let comparison = store.grants.compare_readers(before, after, trusted_owner);
+        examine_files(comparison.await?, saved, plan).await
+    };
+    let compared = tokio::time::timeout(COMPARISON_TIMEOUT, comparing).await;
+    compared.map_err(|_| {
+        ChangeError::refused("there are too many files or policies to compare at once")
+    })?
+}
+
+/// Passes the keys of the plan's files to a comparison, until that is decided.
+async fn examine_files(
+    mut comparison: ReaderComparison,
+    saved: &SavedBucket<'_>,
+    plan: &Plan,
+) -> Result<NewReaders, ChangeError> {
+    let limit = if plan.is_file { 1 } else { PAGE_LEN_MAX };
+    // Without a version, the cursor skips the remaining versions of its key.
+    let mut cursor = Cursor::default();
+    while !comparison.is_decided() {
+        let (entries, has_more) = saved
+            .entries(&plan.from_path, &cursor, limit, plan.has_all_versions)
+            .await?;
+        for entry in &entries {
+            comparison.examine(&entry.key).await;
+        }
+        match entries.last().filter(|_| has_more && !plan.is_file) {
+            Some(last) => last.key.as_str().clone_into(&mut cursor.after_key),
+            None => break,
+        }
+    }
+    Ok(comparison.finish())
+}
+
+fn reader_concerns(bucket: &str, readers: &NewReaders) -> Vec<String> {
+    let mut concerns = Vec::new();
+    if !readers.certain.is_empty() {
+        concerns.push(format!(
+            "in {bucket}, these files become readable for {}, who could not read them at the time of the backup",
+            listed(&readers.certain)
+        ));
+    }
+    if !readers.uncertain.is_empty() {
+        concerns.push(format!(
+            "it is not known who gains access to these files in {bucket}, because the rules for {} differ from those \
+             at the time of the backup, and depend on conditions, sessions, ACLs of objects, or the trust of a role",
+            listed(&readers.uncertain)
+        ));
+    }
+    concerns
 }
 
 #[cfg(test)]
@@ -202,6 +248,15 @@ mod tests {
             .documents
             .insert(DocumentKind::Replication, document);
         assert!(replication_of(&settings).is_none());
+    }
+
+    #[test]
+    fn replication_of_tagged_files_is_no_proof_for_all_files() {
+        let mut tagged = rule("");
+        tagged.rules[0].filter.tags = vec![("share".to_owned(), "yes".to_owned())];
+        let plan = Plan::default();
+        assert_eq!(new_receivers(&tagged, &rule(""), &plan).len(), 1);
+        assert!(new_receivers(&rule(""), &tagged, &plan).is_empty());
     }
 
     #[test]

@@ -77,6 +77,67 @@ fn only_readers_who_were_none_in_the_point_stop_a_restore() {
     run(&server, "backup restore files/public", 0);
 }
 
+#[test]
+fn change_that_the_guard_cannot_clear_stops_a_restore() {
+    let (_scratch, options) = with_backup(1);
+    let server = Server::start(&options);
+    let root = server.root();
+    for bucket in ["pattern", "condition", "session", "trust", "chain"] {
+        run(&server, &format!("bucket create {bucket}"), 0);
+        root.send(Request::key("PUT", bucket, "2026/pay.pdf")).ok();
+    }
+    let rule = |effect: &str, pattern: &str, rest: &str| {
+        let resource = format!("arn:aws:s3:::{pattern}");
+        format!("{},{rest}", statement(effect, "s3:GetObject", &resource))
+    };
+    let open = rule("Allow", "pattern/2026/*", "'Principal':'*'");
+    let closed = rule("Deny", "pattern/*.pdf", "'Principal':'*'");
+    root.put_bucket_policy("pattern", &document(&[open, closed]));
+    let admit = |range: &str| {
+        let rest =
+            format!("'Principal':'*','Condition':{{'IpAddress':{{'aws:SourceIp':'{range}'}}}}");
+        root.put_bucket_policy(
+            "condition",
+            &document(&[rule("Allow", "condition/*", &rest)]),
+        );
+    };
+    admit("10.0.0.0/24");
+    let trust = |name: &str| {
+        document(&[format!(
+            "'Effect':'Allow','Action':'sts:AssumeRole','Principal':{{'AWS':'arn:aws:iam::000000000000:{name}'}}"
+        )])
+    };
+    for user in ["boss", "eve"] {
+        drop(root.create_user(user));
+    }
+    for (role, trusted) in [("trust", "user/boss"), ("chain", "root")] {
+        let policy = trust(trusted);
+        let parameters = [("RoleName", role), ("AssumeRolePolicyDocument", &policy)];
+        root.iam("CreateRole", &parameters).ok();
+        let objects = format!("arn:aws:s3:::{role}/*");
+        root.put_policy("Role", role, &allow("s3:GetObject", &objects));
+    }
+    run(&server, "backup now --wait", 0);
+    for bucket in ["pattern", "condition", "trust", "chain"] {
+        run(&server, &format!("backup restore {bucket}"), 0);
+    }
+
+    root.put_bucket_policy("pattern", &public("pattern/2026/*"));
+    assert_refused(&server, "pattern", "readable for everybody");
+    admit("10.0.0.0/8");
+    assert_refused(&server, "condition", "not known");
+    let session = "'Principal':{'AWS':'arn:aws:sts::000000000000:federated-user/job'}";
+    root.put_bucket_policy("session", &document(&[rule("Allow", "session/*", session)]));
+    assert_refused(&server, "session", "not known");
+    let policy = trust("user/eve");
+    let parameters = [("RoleName", "trust"), ("PolicyDocument", &policy)];
+    root.iam("UpdateAssumeRolePolicy", &parameters).ok();
+    assert_refused(&server, "trust", "the rules for role trust");
+    run(&server, "backup restore chain", 0);
+    root.put_policy("User", "eve", &allow("sts:AssumeRole", "*"));
+    assert_refused(&server, "chain", "the rules for role chain");
+}
+
 /// Returns a bucket policy that lets everybody read the keys of a pattern.
 fn public(pattern: &str) -> String {
     let reading = statement("Allow", "s3:GetObject", &format!("arn:aws:s3:::{pattern}"));

@@ -1,0 +1,138 @@
+//! Decisions about reading in the former or in the present location of some files.
+
+use cairn_admin_api::ChangeError;
+use cairn_policy::authorization::{BucketFacts, ObjectFacts};
+use cairn_policy::policy::{Bound, Policy};
+use cairn_policy::{Action, Identity};
+use cairn_types::name::{BucketName, ObjectKey};
+
+use super::FileLocation;
+use crate::grants::probe::{Probe, UsualConditions};
+use crate::grants::{Holder, RuleSource, Rules, held};
+
+/// Location with its exact rules, and with one bound of them.
+pub(super) struct Side {
+    bucket: BucketName,
+    path: String,
+    bound: Bound,
+    rules: BoundedRules,
+    conditions: UsualConditions,
+}
+
+/// User or role on one side.
+pub(super) struct Reader {
+    exact: Identity,
+    bounded: Identity,
+    /// Whether a grant covers only a part of the location.
+    has_inner_grant: bool,
+}
+
+/// Rules of a bucket, with a bound in place of its policy.
+struct BoundedRules {
+    exact: Box<dyn Rules>,
+    policy: Option<Policy>,
+}
+
+impl Side {
+    pub(super) async fn new(
+        source: &dyn RuleSource,
+        location: FileLocation<'_>,
+        bound: Bound,
+    ) -> Result<Self, ChangeError> {
+        let exact = source.rules(location.bucket, None).await?;
+        let policy = exact.bucket().policy.map(|policy| policy.bounded(bound));
+        Ok(Self {
+            bucket: location.bucket.bucket.name.clone(),
+            path: location.path.to_owned(),
+            bound,
+            rules: BoundedRules { exact, policy },
+            conditions: UsualConditions::new(source)?,
+        })
+    }
+
+    pub(super) fn reader(&self, holder: Holder<'_>, identity: &Identity) -> Reader {
+        let grants = held::entries(holder.permissions());
+        Reader {
+            exact: identity.clone(),
+            bounded: identity.bounded(self.bound),
+            has_inner_grant: grants.iter().any(|grant| {
+                grant.bucket == self.bucket.as_str()
+                    && grant.folder != self.path
+                    && grant.folder.starts_with(&self.path)
+            }),
+        }
+    }
+
+    /// Whether both sides have the same keys under the same rules. The ids of the buckets may differ, because a grant
+    /// for a later bucket changes its holder.
+    pub(super) fn is_like(&self, other: &Self) -> bool {
+        let own = self.rules.exact.bucket();
+        let others = other.rules.exact.bucket();
+        (&self.bucket, &self.path) == (&other.bucket, &other.path)
+            && (own.owner, own.tenant, own.tags) == (others.owner, others.tenant, others.tags)
+            && (own.policy, own.acl) == (others.policy, others.acl)
+            && (own.ownership, own.public_access) == (others.ownership, others.public_access)
+    }
+
+    /// Whether the public ACLs that objects may bring along had no effect on the `former` side, and have one here.
+    pub(super) fn revives_acls_of(&self, former: &Self) -> bool {
+        let before = former.rules.exact.bucket();
+        let after = self.rules.exact.bucket();
+        before.ownership.has_acls()
+            && after.ownership.has_acls()
+            && before.public_access.ignore_public_acls
+            && !after.public_access.ignore_public_acls
+    }
+
+    /// Returns the key that a file of the `former` side has here.
+    pub(super) fn counterpart(&self, former: &Self, key: &ObjectKey) -> Option<ObjectKey> {
+        let rest = key.as_str().strip_prefix(&former.path)?;
+        ObjectKey::parse(&format!("{}{rest}", self.path)).ok()
+    }
+
+    /// Whether the exact rules allow an ordinary request to read a key.
+    pub(super) fn allows(&self, reader: Option<&Reader>, key: &ObjectKey) -> bool {
+        let identity = reader.map(|reader| &reader.exact);
+        self.probe(&*self.rules.exact, identity).may_read(key)
+    }
+
+    /// Whether the bound allows reading a key.
+    pub(super) fn bound_allows(&self, reader: Option<&Reader>, key: &ObjectKey) -> bool {
+        let identity = reader.map(|reader| &reader.bounded);
+        self.probe(&self.rules, identity).may_read(key)
+    }
+
+    /// Returns the decision of the bound for all keys; `None` if a policy or a grant distinguishes between keys.
+    pub(super) fn bound_for_all(&self, reader: Option<&Reader>) -> Option<bool> {
+        let probe = self.probe(&self.rules, reader.map(|reader| &reader.bounded));
+        let keys = probe.keys();
+        let is_uniform = keys.len() == 1 && !reader.is_some_and(|reader| reader.has_inner_grant);
+        let key = keys.first().filter(|_| is_uniform)?;
+        Some(probe.may_read(key))
+    }
+
+    fn probe<'a>(&'a self, rules: &'a dyn Rules, identity: Option<&'a Identity>) -> Probe<'a> {
+        Probe {
+            bucket: &self.bucket,
+            path: &self.path,
+            rules,
+            conditions: &self.conditions,
+            identity,
+            with_own: true,
+        }
+    }
+}
+
+impl Rules for BoundedRules {
+    fn bucket(&self) -> BucketFacts<'_> {
+        let mut facts = self.exact.bucket();
+        // The restriction applies only to a public policy, and a bound may be public although the policy is not.
+        facts.public_access.restrict_public_buckets &= facts.policy.is_some_and(Policy::is_public);
+        facts.policy = self.policy.as_ref();
+        facts
+    }
+
+    fn object(&self, action: Action) -> Option<ObjectFacts<'_>> {
+        self.exact.object(action)
+    }
+}
