@@ -542,12 +542,14 @@ pub(crate) enum AdminCommand {
     /// further key (`[[key]]`) has `user`, `access_key` and `secret_key`, and optionally `name`, `expires` and `policy`.
     /// Each `[[grant]]` gives a user access to a bucket or folder. An entry with `absent = true` is deleted. Applying the
     /// same file again changes nothing.
+    ///
+    /// A change that deletes objects or lowers a protection needs a confirmation. `--dry-run` shows these changes, with
+    /// the number of objects that each new rule of expiry would delete at once.
     Provision {
         /// TOML or YAML file with the users and buckets.
         file: PathBuf,
-        /// Only show the changes, with the number of objects that each new rule of expiry would delete at once.
-        #[arg(long)]
-        dry_run: bool,
+        #[command(flatten)]
+        consent: operator::consent::Consent,
     },
     /// Move in from MinIO or another S3 server: buckets, users and policies.
     Import {

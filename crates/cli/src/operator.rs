@@ -10,7 +10,7 @@ pub(crate) mod census;
 pub(crate) mod clock;
 pub(crate) mod collector;
 pub(crate) mod config;
-mod consent;
+pub(crate) mod consent;
 pub(crate) mod controls;
 pub(crate) mod convert;
 pub(crate) mod disks;
@@ -189,7 +189,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
             return replication::run(&cli()?, command.as_ref());
         }
         AdminCommand::Rewind(arguments) => return rewind::run(&cli()?, arguments),
-        AdminCommand::Provision { file, dry_run } => provision::run(&cli()?, file, *dry_run)?,
+        AdminCommand::Provision { file, consent } => provision::run(&cli()?, file, *consent)?,
         AdminCommand::Import { command } => return import::run(&cli()?, command.as_ref()),
         AdminCommand::Alerts { command } => return alerts::run(&cli()?, *command),
         AdminCommand::Config { command } => config::run(cli, json, command.as_ref())?,

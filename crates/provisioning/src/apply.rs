@@ -2,11 +2,13 @@
 //!
 //! Provisioning has two phases. [`check`] compares all entries with the cluster and changes nothing. [`apply`]
 //! then applies one entry at a time. A file that conflicts with the cluster therefore has no effect, unless
-//! another client causes the conflict between the two phases. Between them, `preview` describes what `apply` would change.
+//! another client causes the conflict between the two phases. Between them, `preview` describes what `apply` would change,
+//! and `losses` finds the changes that need an operator's consent.
 
 pub(crate) mod bucket;
 mod forecast;
 mod grant;
+pub(crate) mod losses;
 pub(crate) mod preview;
 pub(crate) mod principals;
 pub(crate) mod user;

@@ -10,7 +10,10 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use cairn_access_admin::AccessAdmin;
 use cairn_admin_api::ChangeError;
+use cairn_runtime::timer_now;
 
+use crate::apply::losses::losses;
+use crate::apply::preview::COUNT_TIMEOUT;
 use crate::apply::{apply, check};
 use crate::file::Plan;
 
@@ -28,6 +31,17 @@ pub struct StepError {
     step: String,
     /// Error of the last attempt.
     pub cause: ChangeError,
+}
+
+/// Entry that a server has left out, because it would destroy data or lower a protection.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{subject} stays as it is, because its entry needs consent: {losses}. Correct the file, or apply it once with \
+     `cairn admin provision FILE --yes`"
+)]
+struct MissingConsent {
+    subject: String,
+    losses: String,
 }
 
 impl StepError {
@@ -56,18 +70,36 @@ async fn check_plan(plan: &Plan, admin: &AccessAdmin, attempts: u32) -> Result<(
     }
 }
 
-/// Applies all entries in order, and waits until they hold on every gateway.
-async fn apply_plan(plan: &Plan, admin: &AccessAdmin, attempts: u32) -> Result<(), StepError> {
+/// Applies the entries in order, and waits until they hold on every gateway. A server cannot consent to a loss, so it
+/// leaves out each entry that would cause one, and returns the first of these as the inner error.
+async fn apply_plan(
+    plan: &Plan,
+    admin: &AccessAdmin,
+    attempts: u32,
+) -> Result<Result<(), MissingConsent>, StepError> {
     let mut needs_barrier = false;
+    let mut consent = Ok(());
     for entry in &plan.declarations {
-        let done = retry(attempts, || apply(admin, entry)).await;
         let failed = |cause| StepError::new(format!("provision {}", entry.subject()), cause);
+        let found = retry(attempts, || {
+            losses(admin, entry, timer_now() + COUNT_TIMEOUT)
+        })
+        .await;
+        let found = found.map_err(failed)?;
+        if !found.is_empty() {
+            consent = consent.and(Err(MissingConsent {
+                subject: entry.subject(),
+                losses: found.join("; "),
+            }));
+            continue;
+        }
+        let done = retry(attempts, || apply(admin, entry)).await;
         needs_barrier |= done.map_err(failed)?.needs_barrier();
     }
     if needs_barrier {
         admin.users.barrier().await;
     }
-    Ok(())
+    Ok(consent)
 }
 
 /// Repeats a step while the metadata nodes are unavailable, at most `attempts` times in total.

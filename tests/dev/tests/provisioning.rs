@@ -4,6 +4,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use cairn_dev_tests::checksum::md5_base64;
 use cairn_dev_tests::client::S3Client;
 use cairn_dev_tests::connection::{Connection, Response};
 use cairn_dev_tests::request::Request;
@@ -123,7 +124,7 @@ impl Store {
 
     fn provision(&self, text: &str) -> String {
         let path = write(self.server.options(), "next.yaml", text);
-        self.admin(&["provision", &path])
+        self.admin(&["provision", &path, "--yes"])
     }
 }
 
@@ -316,12 +317,16 @@ fn dry_run_shows_each_change_with_the_objects_that_are_due_and_makes_none() {
             "everybody upload and delete",
         ],
     );
+    let unconfirmed = store.server.admin(&["provision", &path]);
+    assert_eq!(unconfirmed.status.code(), Some(1));
+    assert_contains(&unconfirmed.stderr, &["deletes what is due", "--yes"]);
     assert_eq!(store.buckets(), before);
 
     assert_contains(
-        &store.admin(&["provision", &path]),
+        &store.admin(&["provision", &path, "--yes"]),
         &["updated bucket photos", unmatched],
     );
+    assert_contains(&store.admin(&["provision", &path]), &["up to date"]);
     assert_contains(&store.provision("# Nothing yet.\n"), &["has no entries"]);
 }
 
@@ -400,6 +405,47 @@ fn sighup_applies_a_valid_file_and_ignores_an_invalid_one() {
         (&after[0], &after[1]["name"]),
         (&before[0], &json!("second"))
     );
+}
+
+#[test]
+fn lower_protection_of_a_bucket_with_objects_needs_consent() {
+    let (_scratch, options) = one_disk();
+    let denial = "{Statement: {Effect: Deny, Principal: '*', Action: 's3:DeleteObject', \
+                  Resource: 'arn:aws:s3:::site/*'}}";
+    let file = format!(
+        "buckets: [{{name: site, versioning: true, policy: {denial}}},\n  \
+         {{name: vault, lock: {{mode: compliance, days: 2}}}}]"
+    );
+    let store = Store::start(&provisioned(options.clone(), &file));
+    for bucket in ["site", "vault"] {
+        let put = Request::key("PUT", bucket, "a").header("content-md5", md5_base64(b""));
+        assert_eq!(store.send(put).0, 200);
+    }
+    for (entry, count) in [
+        ("site, versioning: false", 1),
+        ("site, policy: none", 1),
+        ("site, policy: download", 2),
+        ("site, expiry: [{days: 30}], tags: {a: b}", 0),
+        ("vault, lock: true", 1),
+        ("vault, lock: {mode: compliance, days: 1}", 1),
+        ("vault, lock: {mode: governance, years: 1}", 1),
+        ("vault, lock: {mode: compliance, years: 1}", 0),
+    ] {
+        let path = write(
+            &options,
+            "next.yaml",
+            format!("buckets: [{{name: {entry}}}]"),
+        );
+        let previews = store.admin_json(&["provision", "--dry-run", &path]);
+        let losses = previews[0]["losses"].as_array();
+        assert_eq!(losses.map_or(0, Vec::len), count, "{entry}: {previews}");
+    }
+
+    let file = "buckets: [{name: site, versioning: false}, other]";
+    write(&options, "store.yaml", file);
+    store.reload("bucket site stays as it is");
+    assert_contains(&store.setting("site", "versioning").1, &["Enabled"]);
+    assert_eq!(store.setting("other", "versioning").0, 200);
 }
 
 #[test]

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use cairn_admin_api::units::counted;
 use cairn_cluster_client::Objects;
-use cairn_lifecycle::Day;
+use cairn_lifecycle::{Configuration, Day, Trigger};
 use cairn_types::namespace::data::{ListVersions, ListedVersion};
 use cairn_types::namespace::root::BucketEntry;
+use cairn_types::settings::{BucketSettings, DocumentKind};
 use cairn_types::time::Timestamp;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, timeout_at};
@@ -56,6 +57,33 @@ struct Counter<'a> {
     /// Number of old versions of the present key so far.
     newer_versions: u32,
     count: DueCount,
+}
+
+impl Expiry<'_> {
+    /// Returns the parts of the rule that delete more than a present rule of the bucket; `None` if there are none.
+    pub fn beyond(mut self, settings: &BucketSettings) -> Option<Self> {
+        let document = settings.documents.get(&DocumentKind::Lifecycle);
+        let present = document.and_then(|document| Configuration::from_document(document).ok());
+        for rule in present.unwrap_or_default().rules {
+            let filter = &rule.filter;
+            let covers_keys = rule.is_enabled
+                && self.prefix.starts_with(filter.prefix())
+                && filter.tags.is_empty()
+                && filter.larger_than.or(filter.smaller_than).is_none();
+            if !covers_keys {
+                continue;
+            }
+            if let Some(Trigger::Days(present_days)) = rule.expiration {
+                self.days = self.days.filter(|days| *days < present_days);
+            }
+            if let Some(age) = rule.noncurrent_expiration
+                && age.newer_versions.unwrap_or(0) <= self.keep_versions
+            {
+                self.noncurrent_days = self.noncurrent_days.filter(|days| *days < age.days);
+            }
+        }
+        self.days.or(self.noncurrent_days).map(|_| self)
+    }
 }
 
 impl BucketAdmin {

@@ -9,7 +9,7 @@ use super::report_line;
 
 /// Options of a command that shows its consequences first.
 #[derive(Debug, Clone, Copy, Default, Args)]
-pub(super) struct Consent {
+pub(crate) struct Consent {
     /// Only show what would happen.
     #[arg(long)]
     pub(super) dry_run: bool,

@@ -14,6 +14,7 @@ use cairn_s3::dialect::Dialect;
 use http::StatusCode;
 use serde::Serialize;
 
+use super::consent::Consent;
 use super::{Cli, block_on, report_line};
 
 /// Result of one entry with the settings that it has changed, in the format of `--json`.
@@ -25,8 +26,8 @@ struct AppliedEntry {
     changes: Vec<String>,
 }
 
-/// Checks a provisioning file against the cluster, and then applies its entries in order, unless `is_dry_run`.
-pub(super) fn run(cli: &Cli, file: &Path, is_dry_run: bool) -> Result<()> {
+/// Checks a provisioning file against the cluster, and then applies its entries in order. Losses need consent.
+pub(super) fn run(cli: &Cli, file: &Path, consent: Consent) -> Result<()> {
     // The cluster's dialect is not available here. The file is read with the more lenient one, and the server
     // checks it again with its own.
     let plan = Plan::read(&[file.to_owned()], &[], Dialect::Ceph)?;
@@ -43,7 +44,7 @@ pub(super) fn run(cli: &Cli, file: &Path, is_dry_run: bool) -> Result<()> {
         return cli.print(&plan.declarations, text);
     }
     let previews = block_on(check_and_preview(cli, &plan))??;
-    if is_dry_run {
+    if consent.dry_run {
         let previews = previews.context(
             "the server runs an earlier release, which has no dry run: upgrade it first",
         )?;
@@ -52,13 +53,14 @@ pub(super) fn run(cli: &Cli, file: &Path, is_dry_run: bool) -> Result<()> {
             lines + "nothing was changed: run the command without --dry-run to apply the file"
         });
     }
+    let previews = previews.unwrap_or_default();
+    let harmful = previews.iter().filter(|preview| !preview.losses.is_empty());
+    let losses: String = harmful.map(preview_text).collect();
+    if !losses.is_empty() {
+        consent.require(&losses)?;
+    }
     let mut applied = Vec::new();
-    let ended = block_on(apply(
-        cli,
-        &plan,
-        previews.unwrap_or_default(),
-        &mut applied,
-    ))?;
+    let ended = block_on(apply(cli, &plan, previews, &mut applied))?;
     let text = || -> String {
         let entries = applied.iter();
         entries
@@ -150,7 +152,10 @@ fn preview_text(preview: &EntryPreview) -> String {
         Effect::Delete => format!("would delete {subject}"),
         Effect::None => format!("{subject} needs no change"),
     };
-    with_changes(&head, &preview.changes)
+    let losses = preview.losses.iter();
+    let mut lines = preview.changes.clone();
+    lines.extend(losses.map(|loss| format!("needs consent: {loss}")));
+    with_changes(&head, &lines)
 }
 
 /// Returns the lines of an entry, with its changes indented below `head`.

@@ -17,13 +17,14 @@ use cairn_types::settings::Quota;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
+use super::losses::losses;
 use super::user::desired_account;
 use crate::conflict::ProvisionError;
 use crate::declaration::Declaration;
 use crate::declaration::bucket::validate::bucket_name;
 
 /// Time that all rules of expiry together may take to count their objects.
-const COUNT_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const COUNT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Effect of an entry on its subject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +49,9 @@ pub struct EntryPreview {
     pub effect: Effect,
     /// One line for each setting that changes.
     pub changes: Vec<String>,
+    /// One line for each change that destroys data or lowers a protection, and so needs consent.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<String>,
 }
 
 /// Effect of an entry, with one line for each setting that changes.
@@ -75,6 +79,7 @@ pub(crate) fn preview<'a>(
         let deadline = timer_now() + COUNT_TIMEOUT;
         let mut previews = Vec::new();
         for entry in entries {
+            let losses = losses(admin, entry, deadline).await?;
             let (effect, changes) = match entry {
                 Declaration::AbsentBucket(name) => {
                     let name = bucket_name(name).map_err(ProvisionError::from)?;
@@ -100,6 +105,7 @@ pub(crate) fn preview<'a>(
                 subject: entry.subject(),
                 effect,
                 changes,
+                losses,
             });
         }
         Ok(previews)

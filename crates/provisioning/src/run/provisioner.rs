@@ -11,7 +11,7 @@ use cairn_s3::dialect::Dialect;
 use futures::future::BoxFuture;
 use tokio::sync::{Mutex, MutexGuard};
 
-use super::{StepError, apply_plan, check_plan, log_warnings, retry};
+use super::{MissingConsent, StepError, apply_plan, check_plan, log_warnings, retry};
 use crate::document::FileError;
 use crate::file::Plan;
 
@@ -65,7 +65,8 @@ impl Provisioner {
         !self.sources.files.is_empty()
     }
 
-    /// Applies the files when the server starts. Waits indefinitely for the metadata nodes.
+    /// Applies the files when the server starts. Waits indefinitely for the metadata nodes. An entry that needs consent
+    /// is only logged, because an operator can consent only to a running server.
     ///
     /// # Errors
     /// When an entry conflicts with the existing users or buckets.
@@ -74,7 +75,8 @@ impl Provisioner {
             let plan = self.plan.lock().await;
             log_warnings(&plan);
             check_plan(&plan, admin, u32::MAX).await?;
-            Ok(apply_plan(&plan, admin, u32::MAX).await?)
+            log_missing_consent(apply_plan(&plan, admin, u32::MAX).await?);
+            Ok(())
         })
     }
 
@@ -99,7 +101,8 @@ impl Provisioner {
                 }
             }
             match apply_plan(&plan, admin, ATTEMPTS_WHILE_RUNNING).await {
-                Ok(()) => tracing::info!(
+                Ok(missing @ Err(_)) => log_missing_consent(missing),
+                Ok(Ok(())) => tracing::info!(
                     files = self.sources.files.len(),
                     "reloaded the provisioning files"
                 ),
@@ -134,7 +137,7 @@ impl ProvisionerGuard<'_> {
             if purged.map_err(|cause| StepError::new("delete all IAM entities", cause))? {
                 admin.users.barrier().await;
             }
-            apply_plan(&self.plan, admin, ATTEMPTS_WHILE_RUNNING).await?;
+            log_missing_consent(apply_plan(&self.plan, admin, ATTEMPTS_WHILE_RUNNING).await?);
             Ok(count)
         })
     }
@@ -143,5 +146,11 @@ impl ProvisionerGuard<'_> {
 impl Sources {
     fn read(&self) -> Result<Plan, FileError> {
         Plan::read(&self.files, &self.default_buckets, self.dialect)
+    }
+}
+
+fn log_missing_consent(consent: Result<(), MissingConsent>) {
+    if let Err(error) = consent {
+        tracing::error!(%error, "failed to apply all entries of the provisioning files");
     }
 }

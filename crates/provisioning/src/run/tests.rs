@@ -39,3 +39,24 @@ async fn reset_applies_the_last_valid_content() {
 
     assert_eq!(cluster.bucket_names().await, ["second"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn server_starts_and_leaves_out_only_the_entry_that_needs_consent() {
+    let cluster = TestCluster::start().await;
+    let file = |terms: &str, bucket: &str| {
+        format!(
+            "users: [{{id: ann, access_key: ANN1, secret_key: first-secret}}]\n\
+             keys: [{{user: ann, access_key: JOB1, secret_key: second-secret{terms}}}]\n\
+             buckets: [{bucket}]"
+        )
+    };
+    for text in [file(", expires: 2999-01-01", "first"), file("", "second")] {
+        let provisioner = provisioner(&cluster, &text);
+        provisioner.apply(&cluster.admin).await.unwrap();
+    }
+
+    assert_eq!(cluster.bucket_names().await, ["first", "second"]);
+    let directory = cluster.admin.users.directory().await.unwrap();
+    let (user, _) = directory.key("JOB1").unwrap();
+    assert!(user.key_terms["JOB1"].expires_ms.is_some());
+}

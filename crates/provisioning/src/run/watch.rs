@@ -138,7 +138,7 @@ impl WatchedFile {
             };
             match applying.await {
                 Err(_) if attempt < FILE_ATTEMPTS => attempt += 1,
-                applied => return applied,
+                applied => return Ok(applied??),
             }
             let pause_ms = u64::try_from(random::below(PAUSE_MS_MAX)).expect("at most 1,000");
             tokio::time::sleep(Duration::from_millis(pause_ms)).await;

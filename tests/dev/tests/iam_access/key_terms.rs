@@ -131,7 +131,7 @@ fn provisioned_key_of_a_standalone_user_follows_its_file_across_a_restart() {
              keys: [{{user: bob, access_key: job, secret_key: secret-of-job, {terms}}}]"
         );
         fs::write(&path, text).unwrap();
-        let results = run(server, &format!("provision {}", path.display()), 0);
+        let results = run(server, &format!("provision {} --yes", path.display()), 0);
         results
             .as_array()
             .unwrap()

@@ -60,12 +60,7 @@ async fn expiry_lines(
             lines.push(line);
             continue;
         };
-        let expiry = Expiry {
-            prefix: &rule.prefix,
-            days: rule.days,
-            noncurrent_days: rule.noncurrent_days,
-            keep_versions: rule.keep_versions.unwrap_or(0),
-        };
+        let expiry = Expiry::from(rule);
         let due = buckets.count_due(&current.bucket, expiry, deadline).await;
         lines.push(format!("{line}; {due}"));
     }

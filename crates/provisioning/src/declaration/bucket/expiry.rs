@@ -1,5 +1,6 @@
 //! Converts declared expiry rules to the lifecycle configuration of a bucket.
 
+use cairn_access_admin::buckets::due::Expiry;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::xml::lifecycle::parse_lifecycle;
 use cairn_s3::xml::writer::XmlWriter;
@@ -72,6 +73,17 @@ impl ExpiryRule {
             xml.close("AbortIncompleteMultipartUpload");
         }
         xml.close("Rule");
+    }
+}
+
+impl<'a> From<&'a ExpiryRule> for Expiry<'a> {
+    fn from(rule: &'a ExpiryRule) -> Self {
+        Self {
+            prefix: &rule.prefix,
+            days: rule.days,
+            noncurrent_days: rule.noncurrent_days,
+            keep_versions: rule.keep_versions.unwrap_or(0),
+        }
     }
 }
 
