@@ -31,7 +31,9 @@ pub(crate) enum UserCommand {
     },
     /// Create a user with an access key. The secret key is shown only once.
     ///
-    /// The user may do nothing until `cairn admin grant` or a policy allows it. `grant` also creates a missing user.
+    /// An ordinary user has no rights until `cairn admin grant` or a policy gives some. `grant` also creates a missing
+    /// user. With --standalone, and under the spelling `user add`, the user can create buckets at once, and store in
+    /// them until `cairn admin user quota` sets a limit.
     Create(CreateArguments),
     /// Change a user. Only the given options change.
     Set {
@@ -162,7 +164,14 @@ fn create_standalone(cli: &Cli, user: &CreateArguments) -> Result<()> {
         quota: None,
         inherits: user.inherit,
     };
-    change(cli, ADD_USER, &spec)
+    let created: UserChangeResult = request(cli.api.post(ADD_USER, &spec))?;
+    cli.print(&created, || {
+        format!(
+            "{}\nThis standalone user may create buckets, and store without a limit. To set one: cairn admin user quota --bytes SIZE {}",
+            created.done,
+            operand(&created.id)
+        )
+    })
 }
 
 /// Refuses a nameless user at a terminal, where a person has forgotten the name. Elsewhere it only warns, because
