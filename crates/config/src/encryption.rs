@@ -18,7 +18,7 @@ pub struct EncryptionSection {
     pub enabled: bool,
     /// Name, alias or ARN of the key for SSE-KMS requests that name none; empty for the built-in key.
     pub default_kms_key: String,
-    /// Entries `KEY=OWNER`, each of which reserves a key for an account, a standalone user, or `*`.
+    /// Entries `KEY=OWNER`, each of which gives a key to an account, a standalone user, or `*`.
     pub key_owners: Vec<String>,
 }
 

@@ -47,7 +47,6 @@ pub trait MasterKeys: Send + Sync {
 pub struct ClusterKeys {
     meta: MetaClient,
     has_format: Latch,
-    is_default_usable: Latch,
     stored: SealedKeys,
     cache: KeyCache,
     /// Held while the identity key is read.
@@ -67,8 +66,7 @@ impl ClusterKeys {
         let clock = Arc::clone(meta.clock());
         Self {
             meta,
-            has_format: Latch::new(Arc::clone(&clock)),
-            is_default_usable: Latch::new(Arc::clone(&clock)),
+            has_format: Latch::default(),
             cache: KeyCache::new(stored.clone(), clock),
             identity_query: tokio::sync::Mutex::default(),
             stored,
@@ -185,21 +183,6 @@ impl ClusterKeys {
         Ok(count)
     }
 
-    /// Whether writes may use the built-in key without a request for it. Earlier releases needed no common master
-    /// key in a cluster without users, so the key is not created while that would lock out a gateway.
-    pub(crate) async fn is_default_usable(&self) -> Result<bool, KeyError> {
-        let check = || async {
-            if !self.has_format().await? {
-                return Ok(false);
-            }
-            match self.cache.fetch(DEFAULT_KEY).await {
-                Err(KeyError::NotFound(_)) => self.is_master_key_shared().await,
-                fetched => fetched.map(|_| true),
-            }
-        };
-        self.is_default_usable.recent(check).await
-    }
-
     /// Fails with `UpgradeIncomplete` unless the metadata format supports encryption.
     pub(crate) async fn require_format(&self) -> Result<(), KeyError> {
         let incomplete = || MutateError::Refused(Refusal::UpgradeIncomplete).into();
@@ -209,9 +192,10 @@ impl ClusterKeys {
             .ok_or_else(incomplete)
     }
 
-    async fn has_format(&self) -> Result<bool, KeyError> {
+    /// Whether the metadata format supports encryption.
+    pub(crate) async fn has_format(&self) -> Result<bool, KeyError> {
         let check = || async { Ok(self.meta.apply_version().await? >= ENCRYPTION_VERSION) };
-        self.has_format.current(check).await
+        self.has_format.holds(check).await
     }
 
     /// Applies `edit` to the stored key with compare-and-swap, and returns the result.
@@ -253,6 +237,7 @@ impl ClusterKeys {
             }
             fetched => return fetched,
         }
+        // The new key would lock out each gateway that lacks its master key.
         if !self.is_master_key_shared().await? {
             return Err(KeyError::Unavailable(
                 "the gateways have no common master key".to_owned(),

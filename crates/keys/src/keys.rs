@@ -14,6 +14,9 @@ use crate::provider::{IssuedKey, KeyProvider, KeyRequest};
 use crate::vault::Vault;
 use crate::{ClusterKeys, KeyError, MasterKeys, TokenTrouble, VaultConfig};
 
+/// Number of the account whose root is the cluster's root user.
+const DEFAULT_ACCOUNT: &str = "000000000000";
+
 /// Configuration of key management.
 #[derive(Clone, Default)]
 pub struct KeysConfig {
@@ -27,6 +30,17 @@ pub struct KeysConfig {
     pub replaces_lost_master_key: bool,
     /// Provider of the keys that the cluster does not have.
     pub vault: Option<VaultConfig>,
+}
+
+/// Extent to which a caller may use a key for SSE-KMS. Policies can narrow it further.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyAdmission {
+    /// The caller may write and read with the key.
+    Full,
+    /// The caller may only read the objects that it owns already.
+    OwnObjects,
+    /// The caller may not use the key.
+    Refused,
 }
 
 /// Access to all key providers. Clones share their caches.
@@ -53,7 +67,7 @@ impl Keys {
             .map(|vault| Vault::new(vault, Arc::clone(meta.clock()), metrics));
         Self {
             stored: SealedKeys::new(meta.clone()),
-            encrypts_by_default: config.encrypts_by_default && master.is_some(),
+            encrypts_by_default: config.encrypts_by_default,
             cluster: Arc::new(ClusterKeys::new(
                 meta,
                 master,
@@ -79,14 +93,27 @@ impl Keys {
         self.key_owners.iter().any(|(_, named)| named == owner)
     }
 
-    /// Whether an account or standalone user, or for `None` an anonymous caller, may use a key for SSE-KMS.
-    /// A key without owners is open to all who sign their requests, and the built-in one to everybody.
-    pub fn admits(&self, name: &str, owner: Option<&str>) -> bool {
+    /// Decides how an account or standalone user, or for `None` an anonymous caller, may use a key for SSE-KMS.
+    ///
+    /// A key without owners belongs to the default account. Two are open even so: the built-in key to everybody, and
+    /// the key for requests that name none to all who sign.
+    pub fn admission(&self, name: &str, owner: Option<&str>) -> KeyAdmission {
         let mut pairs = self.key_owners.iter().filter(|(key, _)| key == name);
-        if pairs.clone().next().is_none() {
-            return owner.is_some() || name == DEFAULT_KEY;
+        if pairs.clone().next().is_some() {
+            let is_named = pairs.any(|(_, named)| named == "*" || Some(named.as_str()) == owner);
+            return if is_named {
+                KeyAdmission::Full
+            } else {
+                KeyAdmission::Refused
+            };
         }
-        pairs.any(|(_, named)| named == "*" || Some(named.as_str()) == owner)
+        match owner {
+            _ if name == DEFAULT_KEY => KeyAdmission::Full,
+            None => KeyAdmission::Refused,
+            Some(DEFAULT_ACCOUNT) => KeyAdmission::Full,
+            Some(_) if key_name(&self.default_kms_key) == Some(name) => KeyAdmission::Full,
+            Some(_) => KeyAdmission::OwnObjects,
+        }
     }
 
     /// Returns a task that renews Vault's token forever, and passes the token's state to `report` every few
@@ -105,12 +132,12 @@ impl Keys {
     }
 
     /// Whether objects are encrypted if neither the request nor the bucket calls for it. That takes the
-    /// setting, a master key that all gateways have, and metadata format 6.
+    /// setting and metadata format 6. Without a master key that all gateways have, such writes fail.
     ///
     /// # Errors
     /// The format is not known yet, and the root group does not reply.
     pub async fn encrypts_by_default(&self) -> Result<bool, KeyError> {
-        Ok(self.encrypts_by_default && self.cluster.is_default_usable().await?)
+        Ok(self.encrypts_by_default && self.cluster.has_format().await?)
     }
 
     /// Generates the data key of a new version or upload, and seals it: see [`Self::seal`].

@@ -25,6 +25,6 @@ mod vault;
 
 pub use cluster::{ClusterKeys, IdentityKey, MasterKeys};
 pub use error::KeyError;
-pub use keys::{Keys, KeysConfig};
+pub use keys::{KeyAdmission, Keys, KeysConfig};
 pub use reseal::ResealedPage;
 pub use vault::{TokenTrouble, VaultConfig};

@@ -11,7 +11,7 @@ use crate::fixture::{TIMEOUT, runtime, start_cluster};
 const SMALL: [&str; 4] = ["--meta=1", "--storage=1", "--gateways=2", "--profile=1+0"];
 
 #[test]
-fn encryption_begins_when_all_gateways_have_the_master_key_and_follows_its_rotation() {
+fn uploads_begin_when_all_gateways_have_the_master_key_and_follows_its_rotation() {
     let cluster = start_cluster("shared-key", &SMALL);
     let runtime = runtime();
     let config = cluster.description().process("gateway-2").config.clone();
@@ -29,21 +29,18 @@ fn encryption_begins_when_all_gateways_have_the_master_key_and_follows_its_rotat
         assert_eq!(response.status, 200, "{}", response.text());
         response
     };
-    let is_put_encrypted = || {
-        let response = send(0, Request::key("PUT", "bucket", "key").body("text"));
-        response.header("x-amz-server-side-encryption").is_some()
+    let put = |gateway: usize| {
+        let request = Request::key("PUT", "bucket", "key").body("text");
+        let response = runtime.block_on(cluster.clients()[gateway].send(request));
+        response.unwrap()
     };
+    let is_put_encrypted = || put(0).header("x-amz-server-side-encryption").is_some();
     let read_at_second = || send(1, Request::key("GET", "bucket", "key")).text();
 
     restart_second(&without_key).unwrap();
     send(0, Request::new("PUT", "/bucket"));
-    // A client's request must not create a key that locks out the second gateway.
-    let explicit =
-        Request::key("PUT", "bucket", "key").header("x-amz-server-side-encryption", "AES256");
-    let refused = runtime.block_on(cluster.clients()[0].send(explicit.body("text")));
-    assert_eq!(refused.unwrap().status, 503);
-    assert!(!is_put_encrypted());
-    assert_eq!(read_at_second(), "text");
+    // A client's request must neither create a key that locks out the second gateway, nor store plain text.
+    assert_eq!([put(0).status, put(1).status], [503, 503]);
     wait_for_json(&cluster, "the difference is reported", |status| {
         status["findings"]
             .to_string()
@@ -72,5 +69,5 @@ fn encryption_begins_when_all_gateways_have_the_master_key_and_follows_its_rotat
     fs::write(&file, new_key).unwrap();
     restart_second(&with_key).unwrap();
     assert_eq!(read_at_second(), "text");
-    cluster.finish(&["cannot decrypt", "no common master key"]);
+    cluster.finish(&["cannot decrypt", "no common master key", "no master key"]);
 }

@@ -94,6 +94,7 @@ class Deployment:
 
     def start(self, name: str, command: list[str]) -> None:
         keys = {"CAIRN_ROOT_ACCESS_KEY": ACCESS_KEY, "CAIRN_ROOT_SECRET_KEY": SECRET_KEY}
+        keys["CAIRN_MASTER_KEY"] = "0f" * 32
         with open(self.directory / f"{name}.log", "ab") as log:
             environment = {"PATH": os.environ["PATH"], **keys}
             self.processes[name] = subprocess.Popen(command, stdout=log, stderr=log, env=environment)

@@ -21,6 +21,8 @@ use crate::text::Table;
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
     /// Create a key for SSE-KMS. Keys cannot be deleted, only disabled.
+    ///
+    /// The key belongs to the default account, until the setting `encryption.key_owners` names its owners.
     Create(KeyName),
     /// Show the keys of the cluster (the default).
     ///

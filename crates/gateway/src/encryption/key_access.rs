@@ -3,12 +3,10 @@
 //! Source: AWS, "Using server-side encryption with AWS KMS keys (SSE-KMS)", section "Permissions".
 
 use cairn_crypto::DataKey;
-use cairn_keys::Keys;
+use cairn_keys::{KeyAdmission, Keys};
 use cairn_policy::context::Context;
 use cairn_policy::{Action, Resource};
-use cairn_s3::code::Code;
 use cairn_s3::encryption::{CustomerKey, CustomerKeyUse};
-use cairn_s3::error::S3Error;
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::key_names::{DEFAULT_KEY, key_name};
 use cairn_types::object::{ObjectHeaders, ObjectVersion};
@@ -124,11 +122,12 @@ fn authorize_for(
     };
     let caller = access.caller();
     let name = name_of(keys, &kms.key_id);
-    if !caller.acts_for_cluster_root() && !keys.admits(name, caller.owner_name()) {
-        let message =
-            "The KMS key is not open to this caller. See the setting encryption.key_owners.";
-        return Err(S3Error::with_message(Code::AccessDenied, message).into());
-    }
+    let needs_ownership = match keys.admission(name, caller.owner_name()) {
+        _ if caller.acts_for_cluster_root() => false,
+        KeyAdmission::Full => false,
+        KeyAdmission::OwnObjects if action == DECRYPT => true,
+        KeyAdmission::OwnObjects | KeyAdmission::Refused => return Err(KeyUse::refusal()),
+    };
     let entry = access.entry();
     let object = match source {
         Some(version) => Resource::Object(&entry.name, &version.key),
@@ -147,6 +146,7 @@ fn authorize_for(
         key_arn: key_arn(caller.region(), name),
         needs_grant,
         conditions,
+        needs_ownership,
     };
     access.authorize_key_use(source, key_use)
 }

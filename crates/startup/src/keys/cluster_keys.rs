@@ -93,7 +93,7 @@ pub async fn create_missing_key(keys: &Keys, name: &str) {
 }
 
 /// Warns in the background about each entry of `encryption.key_owners` whose key or owner does not exist. A key
-/// whose name is misspelled there stays open to all accounts.
+/// whose name is misspelled there stays with the default account.
 pub fn check_key_owners(services: &Services, config: &Config, tasks: &Tasks) {
     let keys = services.keys.clone();
     let identities = services.identities.clone();

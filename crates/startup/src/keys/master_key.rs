@@ -43,7 +43,7 @@ pub struct Secrets {
     /// Access keys of the root user, with their secret keys.
     pub root: RootKeys,
     /// Keys that encrypt users' secret keys and the cluster keys. Without a master key, users with access keys can be
-    /// neither stored nor authenticated, and objects are not encrypted by default.
+    /// neither stored nor authenticated, and no object can be encrypted.
     pub master_key: Option<LoadedKeys>,
     /// Files whose modes the status checks.
     pub(crate) key_files: KeyFiles,

@@ -82,8 +82,8 @@ fn writing_and_reading_need_their_own_permission_on_the_key() {
 }
 
 #[test]
-fn standalone_users_and_account_roots_use_all_keys_unless_denied() {
-    let account = start(&[]);
+fn standalone_users_and_account_roots_use_their_keys_unless_denied() {
+    let account = start(&[("CAIRN_ENCRYPTION_KEY_OWNERS", "pay=ben,pay=111122223333")]);
     let ben = account.server.add_standalone_user("ben");
     let acme = account.server.add_account("acme", "111122223333");
     for (caller, bucket) in [(&ben, "/ben"), (&acme, "/acme")] {
@@ -118,7 +118,7 @@ fn identity_policy_sees_the_encryption_of_the_upload_in_each_part() {
 #[test]
 fn grant_of_a_bucket_opens_a_key_only_to_its_owners() {
     for (owners, expected) in [
-        ("", [200, 200, 200, 403]),
+        ("", [403, 403, 200, 403]),
         ("pay=*", [200; 4]),
         ("alias/pay=ben,other=*", [200, 403, 403, 403]),
         ("pay=111122223333,pay=000000000000", [403, 200, 200, 403]),
@@ -145,6 +145,14 @@ fn grant_of_a_bucket_opens_a_key_only_to_its_owners() {
                 expected,
                 "{owners}"
             );
+        }
+        if owners.is_empty() {
+            // An owner still reads what was stored under a key of the default account, and stores nothing under it.
+            let write = with_key(put("/ben/key"), "pay");
+            ben.send(put("/ben")).ok();
+            account.root.send(write.clone()).ok();
+            ben.send(get("/ben/key")).ok();
+            ben.send(write).assert_error(403, "AccessDenied");
         }
     }
 }

@@ -3,6 +3,8 @@
 use cairn_policy::Action;
 use cairn_policy::authorization::Request as IamRequest;
 use cairn_policy::context::Context;
+use cairn_s3::code::Code;
+use cairn_s3::error::S3Error;
 use cairn_s3::operations::Operation;
 use cairn_types::object::ObjectVersion;
 
@@ -10,13 +12,24 @@ use super::BucketAccess;
 use crate::api_error::ApiError;
 use crate::authorize::PermissionCheck;
 
-/// Use of a KMS key. The fields are the arguments of `RequestCaller::authorize_kms`.
+/// Use of a KMS key, with the arguments of `RequestCaller::authorize_kms`.
 #[derive(Clone)]
 pub(crate) struct KeyUse {
     pub(crate) action: Action,
     pub(crate) key_arn: String,
     pub(crate) needs_grant: bool,
     pub(crate) conditions: Context,
+    /// Whether the caller must own the bucket or the object.
+    pub(crate) needs_ownership: bool,
+}
+
+impl KeyUse {
+    /// Returns the error for a key that belongs to others.
+    pub(crate) fn refusal() -> ApiError {
+        let message =
+            "The KMS key is not open to this caller. See the setting encryption.key_owners.";
+        S3Error::with_message(Code::AccessDenied, message).into()
+    }
 }
 
 impl BucketAccess {
@@ -55,7 +68,16 @@ impl BucketAccess {
         key_use: &KeyUse,
         access: Option<&PermissionCheck>,
     ) -> Result<(), ApiError> {
+        let entry = self.entry();
         let decide = |request: Option<&IamRequest<'_>>| {
+            let object = request.and_then(|request| request.object);
+            let is_owner = self.caller.identity().is_some_and(|identity| {
+                identity.id.as_str() == entry.owner
+                    || object.is_some_and(|object| *object.owner == identity.id)
+            });
+            if key_use.needs_ownership && !is_owner {
+                return Err(KeyUse::refusal());
+            }
             self.caller.authorize_kms(
                 key_use.action,
                 &key_use.key_arn,
