@@ -513,8 +513,8 @@ kinds! {
         page: ENCRYPTION,
     }
     EncryptionDiffers = "encryption-differs", Warning, "Encryption settings differ" {
-        meaning: "The gateways do not all encrypt alike.",
-        consequence: "New objects may be stored unencrypted.",
+        meaning: "The gateways have no common master key, or do not all encrypt.",
+        consequence: "Uploads may be refused, or stored unencrypted.",
         cure: "Give them the same master key, and the same `encryption.enabled`.",
         page: ENCRYPTION,
     }

@@ -7,34 +7,42 @@ use cairn_types::namespace::ENCRYPTION_VERSION;
 
 use crate::inspect::processes::list::names_of;
 
+const REFUSED: &str = "uploads may be refused";
+const UNENCRYPTED: &str = "new objects may be stored unencrypted";
+
 /// Returns whether new objects are encrypted by default; `None` if no gateway runs. Warns if the gateways
-/// differ, which no operator intends.
+/// differ or cannot encrypt, which no operator intends.
 pub(crate) fn check(
     format: u32,
     gateways: &[ProcessReport],
 ) -> Option<(EncryptionStatus, Option<Finding>)> {
     let first = gateways.first()?;
-    let (reason, is_mixed) = if format < ENCRYPTION_VERSION {
+    let (reason, harm) = if format < ENCRYPTION_VERSION {
         (
             format!("metadata format {ENCRYPTION_VERSION} is not active yet"),
-            false,
+            None,
         )
     } else if gateways.iter().all(|one| !one.is_encryption_enabled) {
-        ("encryption.enabled is false".to_owned(), false)
+        ("encryption.enabled is false".to_owned(), None)
     } else if gateways.iter().all(|one| one.master_keys.is_empty()) {
-        ("no gateway has a master key".to_owned(), false)
+        ("no gateway has a master key".to_owned(), Some(REFUSED))
     } else if !share_one_of(gateways, &first.master_keys) {
-        ("the gateways have no master key in common".to_owned(), true)
+        (
+            "the gateways have no master key in common".to_owned(),
+            Some(REFUSED),
+        )
     } else if let Some(names) = names_of(gateways, |one| !one.is_encryption_enabled) {
-        (format!("encryption.enabled is false on {names}"), true)
+        (
+            format!("encryption.enabled is false on {names}"),
+            Some(UNENCRYPTED),
+        )
     } else {
-        (String::new(), false)
+        (String::new(), None)
     };
-    let finding = is_mixed.then(|| {
-        let message = format!("new objects may be stored unencrypted, because {reason}");
+    let finding = harm.map(|harm| {
         FindingKind::EncryptionDiffers
-            .about_store(message)
-            .cure("configure all gateways alike")
+            .about_store(format!("{harm}, because {reason}"))
+            .cure("give all gateways the same master key, and the same encryption.enabled")
     });
     let is_on = reason.is_empty();
     Some((EncryptionStatus { is_on, reason }, finding))
@@ -53,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn encryption_is_on_only_if_all_gateways_encrypt_and_only_differences_cause_a_warning() {
+    fn encryption_is_on_only_if_all_gateways_encrypt_and_only_mistakes_cause_a_warning() {
         for (format, gateways, is_on, warns) in [
             (
                 6,
@@ -62,7 +70,7 @@ mod tests {
                 false,
             ),
             (5, [gateway(true, &[1]), gateway(false, &[1])], false, false),
-            (6, [gateway(true, &[]), gateway(true, &[])], false, false),
+            (6, [gateway(true, &[]), gateway(true, &[])], false, true),
             (6, [gateway(false, &[1]), gateway(false, &[])], false, false),
             (6, [gateway(true, &[1]), gateway(true, &[])], false, true),
             (6, [gateway(true, &[1]), gateway(true, &[2])], false, true),
