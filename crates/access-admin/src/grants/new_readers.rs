@@ -9,8 +9,8 @@ mod side;
 use cairn_admin_api::ChangeError;
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_identity::Directory;
-use cairn_policy::Identity;
 use cairn_policy::policy::Bound;
+use cairn_policy::{CanonicalId, Identity};
 use cairn_types::name::ObjectKey;
 use futures::future::BoxFuture;
 
@@ -36,7 +36,7 @@ pub struct FileLocation<'a> {
 pub struct NewReaders {
     /// Senders who gain the right to read a file.
     pub certain: Vec<String>,
-    /// Senders who may gain it, depending on conditions, sessions, the ACLs of objects, or who assumes a role.
+    /// Senders who may gain it, depending on conditions, sessions, the owners of objects, or who assumes a role.
     pub uncertain: Vec<String>,
 }
 
@@ -44,6 +44,8 @@ pub struct NewReaders {
 pub struct ReaderComparison {
     former: Side,
     present: Side,
+    /// Former owner of the bucket, if a file of somebody else might lose its owner, and so come under the bucket's rules.
+    former_owner: Option<CanonicalId>,
     undecided: Vec<Sender>,
     readers: NewReaders,
 }
@@ -79,16 +81,17 @@ impl Grants {
         trusted_owner: Option<&'a str>,
     ) -> BoxFuture<'a, Result<ReaderComparison, ChangeError>> {
         Box::pin(async move {
+            let former = Side::new(&*self.source, before, Bound::Lower).await?;
+            let present = Side::new(&*self.source, after, Bound::Upper).await?;
+            let is_same_location = present.is_like(&former);
             let mut comparison = ReaderComparison {
-                former: Side::new(&*self.source, before, Bound::Lower).await?,
-                present: Side::new(&*self.source, after, Bound::Upper).await?,
+                former_owner: former.owner_with_acls().filter(|_| !is_same_location),
+                former,
+                present,
                 undecided: Vec::new(),
                 readers: NewReaders::default(),
             };
-            let is_same_location = comparison.present.is_like(&comparison.former);
-            if comparison.present.revives_acls_of(&comparison.former) {
-                comparison.readers.uncertain.push(EVERYBODY.to_owned());
-            } else if !is_same_location {
+            if !is_same_location {
                 comparison.add(Sender {
                     name: EVERYBODY.to_owned(),
                     former: None,
@@ -147,19 +150,25 @@ impl ReaderComparison {
         self.undecided.is_empty()
     }
 
-    /// Compares the readers of one file, given its former key.
-    pub fn examine<'a>(&'a mut self, former_key: &'a ObjectKey) -> BoxFuture<'a, ()> {
+    /// Compares the readers of one file, given its former key and the owner that was stored with it.
+    pub fn examine<'a>(
+        &'a mut self,
+        former_key: &'a ObjectKey,
+        owner: Option<&'a CanonicalId>,
+    ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             // A file without a valid new key is not restored.
             let Some(key) = self.present.counterpart(&self.former, former_key) else {
                 return;
             };
+            let owners = owner.zip(self.former_owner.as_ref());
+            let is_foreign = owners.is_some_and(|(of_file, of_bucket)| of_file != of_bucket);
             for sender in std::mem::take(&mut self.undecided) {
                 tokio::task::coop::consume_budget().await;
                 let former = sender.former.as_ref();
                 let present = sender.present.as_ref();
                 if !self.present.bound_allows(present, &key)
-                    || self.former.bound_allows(former, former_key)
+                    || (!is_foreign && self.former.bound_allows(former, former_key))
                 {
                     self.undecided.push(sender);
                     continue;
@@ -188,9 +197,9 @@ impl ReaderComparison {
 
     /// Adds a sender, unless it can read none of the files now, or could read all of them before.
     fn add(&mut self, sender: Sender) {
-        if self.present.bound_for_all(sender.present.as_ref()) != Some(false)
-            && self.former.bound_for_all(sender.former.as_ref()) != Some(true)
-        {
+        let could_read_all = self.former_owner.is_none()
+            && self.former.bound_for_all(sender.former.as_ref()) == Some(true);
+        if !could_read_all && self.present.bound_for_all(sender.present.as_ref()) != Some(false) {
             self.undecided.push(sender);
         }
     }

@@ -14,7 +14,7 @@ use cairn_s3::replication::{Configuration, Rule};
 use cairn_s3::xml::replication::parse_replication;
 use cairn_types::settings::{BucketSettings, DocumentKind};
 
-use super::saved::{PAGE_LEN_MAX, SavedBucket};
+use super::saved::{Entry, PAGE_LEN_MAX, SavedBucket};
 use super::store::RunningStore;
 
 /// Time after which the readers count as unknown. Whoever writes a policy can make each decision slow.
@@ -188,20 +188,25 @@ async fn examine_files(
     saved: &SavedBucket<'_>,
     plan: &Plan,
 ) -> Result<NewReaders, ChangeError> {
-    let limit = if plan.is_file { 1 } else { PAGE_LEN_MAX };
-    // Without a version, the cursor skips the remaining versions of its key.
     let mut cursor = Cursor::default();
     while !comparison.is_decided() {
         let (entries, has_more) = saved
-            .entries(&plan.from_path, &cursor, limit, plan.has_all_versions)
+            .entries(
+                &plan.from_path,
+                &cursor,
+                PAGE_LEN_MAX,
+                plan.has_all_versions,
+            )
             .await?;
-        for entry in &entries {
-            comparison.examine(&entry.key).await;
+        let is_selected = |entry: &&Entry| !plan.is_file || entry.key.as_str() == plan.from_path;
+        for entry in entries.iter().filter(is_selected) {
+            comparison.examine(&entry.key, entry.owner.as_ref()).await;
         }
-        match entries.last().filter(|_| has_more && !plan.is_file) {
-            Some(last) => last.key.as_str().clone_into(&mut cursor.after_key),
-            None => break,
-        }
+        let Some(last) = entries.last().filter(|last| has_more && is_selected(last)) else {
+            break;
+        };
+        last.key.as_str().clone_into(&mut cursor.after_key);
+        cursor.after_version = last.version.map(|id| id.with_foreign(None).to_string());
     }
     Ok(comparison.finish())
 }
@@ -217,7 +222,7 @@ fn reader_concerns(bucket: &str, readers: &NewReaders) -> Vec<String> {
     if !readers.uncertain.is_empty() {
         concerns.push(format!(
             "it is not known who gains access to these files in {bucket}, because the rules for {} differ from those \
-             at the time of the backup, and depend on conditions, sessions, ACLs of objects, or the trust of a role",
+             at the time of the backup, and depend on conditions, sessions, owners of objects, or the trust of a role",
             listed(&readers.uncertain)
         ));
     }

@@ -3,7 +3,7 @@
 use cairn_admin_api::ChangeError;
 use cairn_policy::authorization::{BucketFacts, ObjectFacts};
 use cairn_policy::policy::{Bound, Policy};
-use cairn_policy::{Action, Identity};
+use cairn_policy::{Action, CanonicalId, Identity};
 use cairn_types::name::{BucketName, ObjectKey};
 
 use super::FileLocation;
@@ -74,14 +74,10 @@ impl Side {
             && (own.ownership, own.public_access) == (others.ownership, others.public_access)
     }
 
-    /// Whether the public ACLs that objects may bring along had no effect on the `former` side, and have one here.
-    pub(super) fn revives_acls_of(&self, former: &Self) -> bool {
-        let before = former.rules.exact.bucket();
-        let after = self.rules.exact.bucket();
-        before.ownership.has_acls()
-            && after.ownership.has_acls()
-            && before.public_access.ignore_public_acls
-            && !after.public_access.ignore_public_acls
+    /// Returns the bucket's owner if objects can have other owners, who alone decide about their readers.
+    pub(super) fn owner_with_acls(&self) -> Option<CanonicalId> {
+        let bucket = self.rules.exact.bucket();
+        bucket.ownership.has_acls().then(|| bucket.owner.clone())
     }
 
     /// Returns the key that a file of the `former` side has here.
