@@ -22,7 +22,7 @@ pub(crate) fn is_corruption(reason: &str) -> bool {
 /// Writes a marker file that describes the damage. Without it, the next start might miss the damage, because
 /// starting does not read all data. Blocks, but does not sync: if the marker is lost, a later read finds the
 /// damage again.
-pub(crate) fn record(dir: &Path, reason: &str) {
+pub fn record(dir: &Path, reason: &str) {
     if let Err(error) = fs::write(dir.join(RECORD_FILE), reason) {
         tracing::warn!(%error, dir = %dir.display(), "failed to record that the metadata is damaged");
     }

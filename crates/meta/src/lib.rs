@@ -121,7 +121,7 @@ pub use backup::{
     FrozenMetadata, LockSupport, UpkeepReport, VersionLock, VersionedFile,
 };
 pub use config::{Dial, MeasureMemory, MetaConfig};
-pub use damage::{recorded_damage, set_aside};
+pub use damage::{record as record_damage, recorded_damage, set_aside};
 pub use database::{DatabaseError, Resources};
 pub use failure::Failure;
 pub use frontier::Frontiers;

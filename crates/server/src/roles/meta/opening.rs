@@ -46,7 +46,11 @@ pub(super) async fn open(
             }
             Err(error) if !error.is_damage() => return Err(error.into()),
             Err(error) if others_have_quorum(process, dialer).await? => error.into(),
-            Err(error) => return Err(salvage::with_advice(&error.into())),
+            Err(error) => {
+                // `cairn-cluster recover` counts a replica without this record as intact.
+                cairn_meta::record_damage(dir, &error.to_string());
+                return Err(salvage::with_advice(&error.into()));
+            }
         },
     };
     let error = format!("{damage:#}");
