@@ -152,7 +152,7 @@ class ClusterOperator(Operator):
     def correct_members(self) -> None:
         """Writes the present metadata nodes into all configuration files."""
         if self.removed:
-            self.script("remove", *sorted(self.removed))
+            self.script("remove", "--yes", *sorted(self.removed))
             self.removed.clear()
 
     def halt(self, *names: str) -> None:
@@ -248,7 +248,7 @@ def replace_metadata_nodes(operator: ClusterOperator) -> None:
             operator.correct_members()
         operator.script("add", "meta", "--zone", operator.cluster.process(old)["zone"])
         operator.recover()
-        if operator.admin("node", "remove", old).returncode:
+        if operator.admin("node", "remove", old, "--yes").returncode:
             raise Violation("command", f"node remove fails\nstatus: {operator.status()}")
         operator.script("kill", old)
         operator.removed.add(old)

@@ -148,7 +148,7 @@ def test_effects_are_folded_away_and_a_drain_ends_the_wait(start_cluster: Callab
     effects.click()
     expect(card).to_be_visible()
     expect(fact(page, "Waiting until")).to_be_visible()
-    gateway.admin("node", "drain", "storage-1")
+    gateway.admin("node", "drain", "storage-1", "--yes")
     expect(fact(page, "Waiting until")).to_have_count(0)
 
 
@@ -290,7 +290,7 @@ def test_disks_and_nodes_are_added_drained_and_removed(start_cluster: Callable[.
     assert disks("condition")[str(new)] != "draining"
 
     change(node, "Drain")
-    gateway.admin("node", "drain", node, "--wait")
+    gateway.admin("node", "drain", node, "--wait", "--yes")
     change(disk, "Remove disk")
     assert shown_command(page).startswith(f"cairn admin disk remove {disk}")
     cluster.script("kill", node)

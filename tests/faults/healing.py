@@ -174,7 +174,7 @@ def disturbed_moves(run: Run) -> None:
         with Load(history, run.seed, clients=3):
             for number, fault in enumerate(faults):
                 drained = nodes[number % len(nodes)]
-                cluster.admin("node", "drain", drained)
+                cluster.admin("node", "drain", drained, "--yes")
                 disturb_move(run, cluster, fault)
                 cluster.admin("node", "drain", drained, "--wait")
                 cluster.admin("node", "drain", drained, "--cancel")

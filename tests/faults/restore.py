@@ -178,6 +178,6 @@ def relocate_for_a_while(run: Run, cluster: Cluster, drained: str) -> None:
     before = progress()
     cluster.admin("convert", "--all")
     time.sleep(run.chance.uniform(0, 6))
-    cluster.admin("node", "drain", drained)
+    cluster.admin("node", "drain", drained, "--yes")
     time.sleep(run.chance.uniform(0, 8))
     run.fired.update(kind for kind, count in progress().items() if count > before[kind])

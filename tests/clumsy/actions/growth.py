@@ -27,7 +27,7 @@ def add_a_disk(owner: Owner) -> None:
 @action(2, ["disks"], when=lambda owner: len(owner.disks) > 2 and not owner.mistakes)
 def remove_a_disk(owner: Owner) -> None:
     disk = owner.random.choice(owner.disks)
-    command = ("disk", "remove", disk, "--wait", "--timeout", "90s")
+    command = ("disk", "remove", disk, "--yes", "--wait", "--timeout", "90s")
     perhaps_interrupt(owner, *command)
     # The store is whole and nearly empty, so the server has no reason to refuse.
     owner.must(*command)

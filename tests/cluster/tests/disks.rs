@@ -94,7 +94,14 @@ fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
     wait_for_conditions(&cluster, "storage-1", &["in", "in"]);
 
     let own_name = format!("storage-1:{}", text(&own));
-    cluster.admin_stdout(&["disk", "remove", &own_name, "--wait", "--timeout=2m"]);
+    cluster.admin_stdout(&[
+        "disk",
+        "remove",
+        &own_name,
+        "--yes",
+        "--wait",
+        "--timeout=2m",
+    ]);
     let is_closed = || {
         cluster
             .log_of("storage-1")
@@ -110,7 +117,14 @@ fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
     fs::create_dir(&newest).unwrap();
     cluster.admin_stdout(&["disk", "add", "storage-1", text(&newest)]);
     let new_name = format!("storage-1:{}", text(&new));
-    cluster.admin_stdout(&["disk", "remove", &new_name, "--wait", "--timeout=2m"]);
+    cluster.admin_stdout(&[
+        "disk",
+        "remove",
+        &new_name,
+        "--yes",
+        "--wait",
+        "--timeout=2m",
+    ]);
     for removed in [&new, &own] {
         cluster.control("stop", &["storage-1"]);
         fs::remove_dir_all(removed).unwrap();

@@ -28,7 +28,7 @@ fn processes_start_after_all_configured_members_are_replaced_or_report_that_they
     fs::write(&state, "").unwrap();
     cluster.control("start", &["gateway-2"]);
     cluster.run(&["add", "meta"]);
-    cluster.admin_stdout(&["node", "remove", "meta-1"]);
+    cluster.admin_stdout(&["node", "remove", "meta-1", "--yes"]);
     cluster.control("stop", &["meta-1"]);
 
     let address = cluster.description().process("meta-2").address;

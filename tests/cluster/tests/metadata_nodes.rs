@@ -62,7 +62,8 @@ fn removed_leader_hands_over_its_groups_while_it_keeps_running() {
         let leader = root_leader(&cluster);
         cluster.admin_stdout(&["metadata-group", "transfer-leader", "1", &leader]);
         cluster.admin_stdout(&["node", "remove", &leader, "--dry-run"]);
-        cluster.admin_stdout(&["node", "remove", &leader]);
+        assert_refused(&cluster, &["node", "remove", &leader], "--yes");
+        cluster.admin_stdout(&["node", "remove", &leader, "--yes"]);
 
         let status = cluster.status();
         assert!(
@@ -82,7 +83,10 @@ fn removed_leader_hands_over_its_groups_while_it_keeps_running() {
     );
     let refusal = cluster.admin(&["node", "remove", &last, "--json"]);
     let refusal: serde_json::Value = serde_json::from_slice(&refusal.stderr).unwrap();
-    assert_eq!(refusal["error"], "the last voter cannot be removed");
+    assert_eq!(
+        refusal["error"],
+        "the last voter cannot be removed: add another metadata node first"
+    );
     assert_eq!(user.stop(&runtime).1, Vec::<String>::new());
     cluster.finish(&[]);
 }
@@ -100,6 +104,7 @@ fn moved_group_has_only_the_chosen_voters_until_one_of_them_is_removed() {
     let chosen = ["meta-3", "meta-4", "meta-5"];
     for (command, reason) in [
         ("1 meta-3 meta-4 meta-4", "at least 3 different"),
+        ("1 meta-3 meta-4 meta-5", "--yes"),
         ("0 meta-3 meta-4 meta-5", "all metadata nodes vote"),
         ("3 meta-3 meta-4 meta-5", "does not exist"),
         ("1 meta-3 meta-4 storage-1", "unknown node"),
@@ -114,7 +119,7 @@ fn moved_group_has_only_the_chosen_voters_until_one_of_them_is_removed() {
     assert_eq!(voters(1), all);
 
     cluster.admin_stdout(&["metadata-group", "transfer-leader", "1", "meta-1"]);
-    move_to(&chosen);
+    move_to(&[&chosen[..], &["--yes"]].concat());
     assert_eq!(voters(1), chosen);
     assert_eq!(voters(2), all);
     assert_serves(&cluster, &buckets);
@@ -126,8 +131,8 @@ fn moved_group_has_only_the_chosen_voters_until_one_of_them_is_removed() {
     move_to(&["--all"]);
     assert_eq!(voters(1), all);
 
-    move_to(&chosen);
-    cluster.admin_stdout(&["node", "remove", "meta-5"]);
+    move_to(&[&chosen[..], &["--yes"]].concat());
+    cluster.admin_stdout(&["node", "remove", "meta-5", "--yes"]);
     assert_eq!(voters(1), all[..4]);
     assert_serves(&cluster, &buckets);
     assert_eq!(user.stop(&runtime).1, Vec::<String>::new());
@@ -138,7 +143,15 @@ fn moved_group_has_only_the_chosen_voters_until_one_of_them_is_removed() {
 fn retired_node_votes_until_it_has_left_its_groups() {
     let cluster = start_cluster("retired-voter", &arguments("5"));
     let buckets = create_buckets(&runtime(), &cluster, "retired", DATA_GROUPS);
-    cluster.admin_stdout(&["metadata-group", "move", "1", "meta-3", "meta-4", "meta-5"]);
+    cluster.admin_stdout(&[
+        "metadata-group",
+        "move",
+        "1",
+        "meta-3",
+        "meta-4",
+        "meta-5",
+        "--yes",
+    ]);
     cluster.kill(&["meta-4", "meta-5"]);
     let changes = || {
         let words = ["changing the members of a group", "group=0"];
@@ -162,7 +175,7 @@ fn retired_node_votes_until_it_has_left_its_groups() {
     assert_serves(&cluster, &buckets);
 
     // The groups keep a voter until its replacement is up to date or removed.
-    cluster.admin_stdout(&["node", "remove", "meta-5"]);
+    cluster.admin_stdout(&["node", "remove", "meta-5", "--yes"]);
     let has_exited = || log_lines(&cluster, "meta-5", &["cairn: ", "the node id is retired"]) > 0;
     assert!(
         wait::until(TIMEOUT, has_exited),

@@ -79,7 +79,7 @@ fn restore_notices_a_running_node_that_has_replaced_the_configured_members() {
     let place = Scratch::new("later-member-place");
     let (cluster, _) = backed_up_cluster("later-member", place.path());
     cluster.run(&["add", "meta"]);
-    cluster.admin_stdout(&["node", "remove", "meta-1"]);
+    cluster.admin_stdout(&["node", "remove", "meta-1", "--yes"]);
     cluster.control("stop", &["meta-1"]);
 
     let config = cluster.description().process("meta-2").config.clone();

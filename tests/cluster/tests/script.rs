@@ -8,7 +8,7 @@ use crate::fixture::start_cluster;
 fn cluster_comes_up_again_without_its_removed_nodes() {
     let size = ["--meta=3", "--storage=1", "--gateways=2", "--profile=1+0"];
     let cluster = start_cluster("script", &size);
-    cluster.admin_stdout(&["node", "remove", "meta-1"]);
+    cluster.admin_stdout(&["node", "remove", "meta-1", "--yes"]);
     cluster.run(&["down"]);
 
     let up = cluster
@@ -27,7 +27,7 @@ fn cluster_comes_up_again_without_its_removed_nodes() {
         ["meta-2", "meta-3"]
     );
 
-    cluster.run(&["remove", "meta-3", "gateway-2"]);
+    cluster.run(&["remove", "--yes", "meta-3", "gateway-2"]);
     cluster.run(&["add", "meta"]);
     assert_eq!(
         cluster.description().names(Role::Meta),

@@ -62,7 +62,7 @@ fn class_stays_on_its_nodes_through_an_outage_growth_and_a_drain() {
     await_stored_mib(&cluster, &[1, 1, 2, 2]);
 
     add_hdd_node();
-    cluster.admin_stdout(&["node", "drain", "storage-3", "--wait"]);
+    cluster.admin_stdout(&["node", "drain", "storage-3", "--wait", "--yes"]);
     await_stored_mib(&cluster, &[1, 1, 0, 2, 2]);
     for key in ["hot", "cold", "fallback"] {
         assert!(

@@ -139,7 +139,7 @@ class DebianPackage(unittest.TestCase):
         state = f"systemctl show --property MainPID cairn; cat {CONFIG_FILE}"
         before = system.shell(state)
         system.shell("cairn setup /srv/a/cairn /srv/b/cairn; cairn setup /srv/a/cairn /opt/c")
-        system.shell("cairn admin disk remove /srv/a/cairn --wait")
+        system.shell("cairn admin disk remove /srv/a/cairn --wait --yes")
         self.assertEqual(system.shell(state), before)
 
         # The restart shows that the list of disks needs no file, and `cairn admin` follows the console.

@@ -34,7 +34,7 @@ fn groups_follow_a_shrinking_server_and_objects_stay_readable() {
     let disks = list("disks");
     for command in [&["disk", "drain"][..], &["disk", "remove", "--wait"]] {
         for disk in &disks[2..] {
-            let ran = server.admin(&[command, &[disk["disk"].as_str().unwrap()]].concat());
+            let ran = server.admin(&[command, &[disk["disk"].as_str().unwrap(), "--yes"]].concat());
             assert!(ran.status.success(), "{}", ran.stderr);
         }
     }

@@ -85,6 +85,9 @@ pub struct DiskCheck {
     /// Reason to doubt that the directory is on a disk of its own.
     #[serde(default)]
     pub warning: Option<String>,
+    /// Whether the warning needs the operator's consent, because no two directories share a disk so far.
+    #[serde(default)]
+    pub lowers_protection: bool,
     /// One line that describes the effect for humans.
     pub done: String,
 }
@@ -128,6 +131,7 @@ async fn check(
         .map_or_else(String::new, |text| format!(". Warning: {text}"));
     Ok(DiskCheck {
         done: format!("{name} would use {path} as {role}{instead}; nothing was changed{remark}"),
+        lowers_protection: ends_separation(manager, &path).await,
         warning,
         node: node.name.clone(),
         path,
@@ -165,6 +169,33 @@ async fn shared_disk(manager: &ClusterManager, path: &str) -> Option<String> {
         "physical disk"
     };
     Some(format!("{path} is on the same {place} as {other}"))
+}
+
+/// Whether a directory shares a disk with another one of a server whose several directories each have their own.
+async fn ends_separation(manager: &ClusterManager, path: &str) -> bool {
+    let server = manager.server();
+    let Some(server) = server.filter(|server| server.mode.considers_physical_disks()) else {
+        return false;
+    };
+    let others = server.directories.iter();
+    let others = others.filter(|other| Path::new(&other.path) != Path::new(path));
+    let mut media = Vec::new();
+    for other in others {
+        media.push(other.medium());
+    }
+    let is_separate = |(index, medium): (usize, &Medium)| {
+        !media
+            .iter()
+            .take(index)
+            .any(|other| other.fails_with(medium))
+    };
+    if media.len() < 2 || !media.iter().enumerate().all(is_separate) {
+        return false;
+    }
+    let path = path.to_owned();
+    let own = threads::spawn_blocking(move || Medium::of(Path::new(&path))).await;
+    let own = own.ok().flatten();
+    own.is_some_and(|own| media.iter().any(|medium| medium.fails_with(&own)))
 }
 
 /// Returns the node of a request, provided that it is reachable.

@@ -1,12 +1,12 @@
 //! `cairn admin disk drain`: marks disks as draining. The coordinator then moves their members to other disks.
 
+mod losses;
 mod narrowing;
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::units::{Size, counted};
-use cairn_census::placement::{PlannedMove, drain_plan, weakened_groups};
+use cairn_census::placement::{PlannedMove, drain_plan};
 use cairn_census::reports::Obstacle;
-use cairn_cluster_client::topology::Layout;
 use cairn_status::inspect::backup::history::NO_BACKUP_WHILE_QUIET;
 use cairn_types::cluster::DiskState;
 use cairn_types::id::DiskId;
@@ -57,6 +57,10 @@ pub struct DrainStatus {
     pub moves: Vec<Move>,
     /// Ways in which the cluster is less safe after the drain, and reasons why the drain will wait.
     pub warnings: Vec<String>,
+    /// Those of the warnings that need the operator's consent, because objects would survive fewer failures. Empty if
+    /// the disks are draining already.
+    #[serde(default)]
+    pub losses: Vec<String>,
     /// Whether repair, which performs the moves, is paused.
     pub is_paused: bool,
     /// Reasons why repair or a move cannot go on.
@@ -95,8 +99,18 @@ pub(crate) async fn run(admin: &Admin, request: DrainRequest) -> Result<DrainSta
         let mut status = status(&outlook, &disks);
         let own = moves.iter().filter(|planned| disks.contains(&planned.from));
         status.moves = outlook.describe(&own.copied().collect::<Vec<_>>());
-        status.warnings = warnings(&outlook.layout, &moves);
-        status.warnings.extend(narrowing);
+        status.losses = losses::of_moves(&outlook.layout, &moves);
+        status.warnings.clone_from(&status.losses);
+        if let Some(narrowing) = narrowing {
+            if narrowing.lowers_parity {
+                status.losses.push(narrowing.warning.clone());
+            }
+            status.warnings.push(narrowing.warning);
+        }
+        let is_draining = |disk: &DiskId| outlook.layout.condition(*disk).is_draining();
+        if disks.iter().all(is_draining) {
+            status.losses.clear();
+        }
         if status.placement_groups > 0 && backup::is_held_back(manager).await {
             let warning = format!("the drain waits for the backup, and {NO_BACKUP_WHILE_QUIET}");
             status.warnings.push(warning);
@@ -172,19 +186,6 @@ fn check(outlook: &Outlook, disks: &[DiskId]) -> Result<Vec<PlannedMove>, Change
     )))
 }
 
-fn warnings(layout: &Layout, moves: &[PlannedMove]) -> Vec<String> {
-    let counts = weakened_groups(layout, moves)
-        .into_iter()
-        .zip(["host", "zone"]);
-    counts
-        .filter(|(count, _)| *count > 0)
-        .map(|(count, domain)| {
-            let groups = counted(count, "placement group");
-            format!("after the drain, {groups} will not survive the loss of a {domain}: add a node in another {domain}")
-        })
-        .collect()
-}
-
 fn progress(outlook: &Outlook, ids: &[String]) -> Result<DrainStatus, ChangeError> {
     let disks = outlook.layout.topology().disks.iter().map(|disk| disk.id);
     let disks: Vec<DiskId> = disks
@@ -230,6 +231,7 @@ fn status(outlook: &Outlook, disks: &[DiskId]) -> DrainStatus {
         bytes,
         moves: Vec::new(),
         warnings: Vec::new(),
+        losses: Vec::new(),
         is_paused: layout.controls().is_repair_paused,
         stuck: outlook.report.stuck.clone(),
         done,

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Admin;
 use crate::manage::find::{find_group, find_meta};
+use crate::manage::nodes::loss_of_voters;
 use crate::manage::timed_out;
 
 /// Path of the endpoint that takes a [`MoveGroup`].
@@ -42,6 +43,9 @@ pub struct MovedGroup {
     pub group: u16,
     /// Names of its voters after the move.
     pub voters: Vec<String>,
+    /// Ways in which the group survives fewer failures after the move. They need the operator's consent.
+    #[serde(default)]
+    pub losses: Vec<String>,
     /// Whether nothing was changed.
     pub is_dry_run: bool,
     /// One line that describes the result for humans.
@@ -58,6 +62,9 @@ pub(crate) async fn run(admin: &Admin, request: MoveGroup) -> Result<MovedGroup,
     let voters = check(&metadata, group, &request.nodes)?;
     let mut names: Vec<String> = voters.iter().map(|node| metadata.name(*node)).collect();
     names.sort();
+    let all = ChosenVoters::default().of(group, &layout.topology().meta_nodes);
+    let present = metadata.group(group);
+    let before = present.map_or(all.len(), |view| view.voters.len());
     if !request.is_dry_run {
         let chosen: &[String] = if request.nodes.is_empty() {
             &[]
@@ -87,6 +94,7 @@ pub(crate) async fn run(admin: &Admin, request: MoveGroup) -> Result<MovedGroup,
             names.join(", "),
             names.len() / 2 + 1
         ),
+        losses: Vec::from_iter(loss_of_voters(before, names.len())),
         voters: names,
         is_dry_run: request.is_dry_run,
     })

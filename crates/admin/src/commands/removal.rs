@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::Admin;
 use crate::manage::find::disks_of;
-use crate::manage::nodes::check_majority_without;
+use crate::manage::nodes::{check_majority_without, loss_without};
 pub use crate::manage::removal::Removal;
 use crate::manage::removal::{NodesToRemove, check_unused};
 
@@ -117,8 +117,11 @@ pub(crate) async fn check_node(
     let manager = &admin.manager;
     let name = &request.node;
     let layout = manager.layout().await?;
-    let nodes = match manager.nodes_to_remove(&layout, name).await? {
-        NodesToRemove::Storage(nodes) => nodes,
+    match manager.nodes_to_remove(&layout, name).await? {
+        NodesToRemove::Storage(nodes) => {
+            let disks = disks_of(layout.topology(), &nodes);
+            check_unused(&layout, &disks, name, request.drains_first)
+        }
         NodesToRemove::Meta(node) => {
             let mut all = layout.topology().meta_nodes.iter();
             if !all.any(|other| other.is_voter && other.id != node.id) {
@@ -126,10 +129,12 @@ pub(crate) async fn check_node(
                     "the last voter cannot be removed: add another metadata node first".to_owned(),
                 ));
             }
-            check_majority_without(node, &query_meta_nodes(&manager.meta, &layout).await)?;
-            Vec::new()
+            let metadata = query_meta_nodes(&manager.meta, &layout).await;
+            check_majority_without(node, &metadata)?;
+            Ok(Removal {
+                losses: Vec::from_iter(loss_without(node, &metadata)),
+                ..check_unused(&layout, &[], name, false)?
+            })
         }
-    };
-    let disks = disks_of(layout.topology(), &nodes);
-    check_unused(&layout, &disks, name, request.drains_first)
+    }
 }

@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
+use cairn_admin_api::units::counted;
 use cairn_cluster_client::topology::Layout;
 use cairn_status::inspect::metadata::query::{all_groups, chosen_voters, query_meta_nodes};
 use cairn_status::inspect::metadata::report::{GroupView, MetadataReport};
@@ -218,6 +219,28 @@ pub(crate) fn check_majority_without(
     )))
 }
 
+/// Describes the protection that the metadata loses with a node; `None` if it loses none. A voter that is down counts
+/// like the others, because it may return.
+pub(crate) fn loss_without(node: &MetaNode, metadata: &MetadataReport) -> Option<String> {
+    let rows = metadata.nodes().iter().filter_map(|one| one.row.as_ref());
+    let voters = rows.filter(|row| row.is_voter).count();
+    loss_of_voters(voters, voters - usize::from(node.is_voter && voters > 0))
+}
+
+/// Describes the protection that a metadata group loses with fewer voters; `None` if it loses none.
+pub(crate) fn loss_of_voters(before: usize, after: usize) -> Option<String> {
+    let survived = |voters: usize| voters.saturating_sub(1) as u64 / 2;
+    if after == 1 && before > 1 {
+        return Some("the metadata will be on only one node".to_owned());
+    }
+    (survived(after) < survived(before)).then(|| {
+        format!(
+            "with {after} voters instead of {before}, the cluster stops at the failure of {}",
+            counted(survived(after) + 1, "metadata node")
+        )
+    })
+}
+
 /// Returns the reachable voter with the longest log, excluding the current leader.
 fn choose_successor(metadata: &MetadataReport, group: GroupId) -> Result<NodeId, ChangeError> {
     let view = metadata.group(group);
@@ -286,6 +309,18 @@ mod tests {
         let mut learner = node(0, &one_down);
         learner.is_voter = false;
         check_majority_without(&learner, &one_down).unwrap();
+    }
+
+    #[test]
+    fn fewer_voters_are_a_loss_if_fewer_may_fail_or_one_copy_is_left() {
+        let is_loss = |(before, after)| loss_of_voters(before, after).is_some();
+        assert_eq!([(2, 1), (3, 2), (5, 4), (6, 3)].map(is_loss), [true; 4]);
+        assert_eq!([(1, 1), (4, 3), (6, 5), (3, 5)].map(is_loss), [false; 4]);
+        let all = three([Some("follower"); 3]);
+        let mut node = all.nodes()[0].row.clone().unwrap();
+        assert!(loss_without(&node, &all).is_some());
+        node.is_voter = false;
+        assert_eq!(loss_without(&node, &all), None);
     }
 
     #[test]

@@ -20,6 +20,9 @@ pub struct Removal {
     pub disks: Vec<String>,
     /// Placement groups that depend on the disks.
     pub placement_groups: u64,
+    /// Ways in which the metadata survives fewer failures without the node. They need the operator's consent.
+    #[serde(default)]
+    pub losses: Vec<String>,
     /// One line that describes the result for humans.
     pub done: String,
 }
@@ -161,6 +164,7 @@ pub(crate) fn check_unused(
     Ok(Removal {
         disks: disks.iter().map(DiskId::to_string).collect(),
         placement_groups: used as u64,
+        losses: Vec::new(),
         done: format!("{subject} can be removed"),
     })
 }

@@ -9,7 +9,7 @@ use super::report_line;
 
 /// Options of a command that shows its consequences first.
 #[derive(Debug, Clone, Copy, Default, Args)]
-pub(super) struct Consent {
+pub(crate) struct Consent {
     /// Only show what would happen.
     #[arg(long)]
     pub(super) dry_run: bool,
@@ -31,6 +31,15 @@ impl Consent {
             bail!("nothing was changed: to go on, repeat the command with --yes");
         }
         prompt("This cannot be undone. Go on?")
+    }
+
+    /// Like `require`, for a change that lowers the protection in the ways of `losses`. Without any, does nothing.
+    pub(super) fn require_for(self, losses: &[String]) -> Result<()> {
+        if losses.is_empty() {
+            return Ok(());
+        }
+        let losses = losses.join("\n");
+        self.require(&format!("This lowers the protection:\n{losses}"))
     }
 }
 

@@ -9,7 +9,7 @@ use cairn_admin::disks::{
 };
 use clap::{Args, Subcommand};
 
-use super::consent::{is_interactive, prompt};
+use super::consent::{Consent, is_interactive, prompt};
 use super::status::tables::disks_table;
 use super::{Cli, drain, fetch, rebalance, report_line, request};
 
@@ -26,11 +26,13 @@ pub(crate) enum DiskCommand {
     /// Move all data off disks.
     ///
     /// No more data is written to them. The command is refused if the other disks cannot take the data. The data of
-    /// a disk that is down is rebuilt at once, without the delay of the setting `cluster.away_grace`.
+    /// a disk that is down is rebuilt at once, without the delay of the setting `cluster.away_grace`. If objects
+    /// would then survive fewer failures, the command asks first.
     Drain(drain::DrainArguments),
     /// Remove disks from the server or cluster permanently.
     ///
-    /// With --wait, their data is first moved to other disks.
+    /// With --wait, their data is first moved to other disks. If objects would then survive fewer failures, the command
+    /// asks first.
     Remove(drain::RemoveDiskArguments),
     /// Make a disk, or all disks of a node, hold more or less data.
     ///
@@ -46,9 +48,8 @@ pub(crate) struct AddDiskArguments {
     node: Option<String>,
     /// Absolute path of an empty directory on that node, usually the mount point of the disk.
     path: String,
-    /// Check the directory, and change nothing.
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 /// Arguments of `cairn admin disk replace`.
@@ -60,9 +61,8 @@ pub(crate) struct ReplaceDiskArguments {
     /// Empty directory of the new disk [default: the directory of the old disk].
     #[arg(long)]
     path: Option<String>,
-    /// Check the directory, and change nothing.
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 /// Runs a subcommand of `cairn admin disk`.
@@ -91,11 +91,11 @@ fn add(cli: &Cli, arguments: &AddDiskArguments) -> Result<()> {
         path: path.to_owned(),
     };
     let check: Result<DiskCheck> = request(cli.api.post(CHECK_ADD_PATH, &body));
-    if arguments.dry_run {
+    if arguments.consent.dry_run {
         let check = check?;
         return cli.print(&check, || check.done.clone());
     }
-    confirm(check)?;
+    confirm(check, arguments.consent)?;
     let change: DiskChange = request(cli.api.post(ADD_PATH, &body))?;
     cli.print(&change, || change.done.clone())
 }
@@ -106,26 +106,25 @@ fn replace(cli: &Cli, arguments: &ReplaceDiskArguments) -> Result<()> {
         path: arguments.path.clone(),
     };
     let check: Result<DiskCheck> = request(cli.api.post(CHECK_REPLACE_PATH, &body));
-    if arguments.dry_run {
+    if arguments.consent.dry_run {
         let check = check?;
         return cli.print(&check, || check.done.clone());
     }
-    confirm(check)?;
+    confirm(check, arguments.consent)?;
     let change: DiskChange = request(cli.api.post(REPLACE_PATH, &body))?;
     cli.print(&change, || change.done.clone())
 }
 
-/// In a terminal, shows the warning of a check, and goes on only if the operator agrees. Elsewhere, the result of the
-/// change has the warning. A failed check is ignored, because the change makes the same checks, and earlier releases
-/// have none.
-fn confirm(check: Result<DiskCheck>) -> Result<()> {
-    let Some(warning) = check.ok().and_then(|check| check.warning) else {
+/// Requires the consent to a directory that lowers the protection. Any other warning is a question in a terminal, and
+/// elsewhere part of the change's result. A failed check is ignored, because the change makes the same checks.
+fn confirm(check: Result<DiskCheck>, consent: Consent) -> Result<()> {
+    let Ok(check) = check else {
         return Ok(());
     };
-    if is_interactive() {
-        confirm_warning(&warning)
-    } else {
-        Ok(())
+    match check.warning {
+        Some(warning) if check.lowers_protection => consent.require_for(&[warning]),
+        Some(warning) if is_interactive() && !consent.yes => confirm_warning(&warning),
+        _ => Ok(()),
     }
 }
 

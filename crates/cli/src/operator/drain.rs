@@ -8,6 +8,7 @@ use cairn_admin::listener::api::{self, NodeReference};
 use cairn_admin::removal::{self, DiskRemoval, NodeRemovalCheck, Removal};
 use clap::Args;
 
+use super::consent::Consent;
 use super::progress::{Progress, Unit, delay_note};
 use super::rebalance::moves_table;
 use super::steps::Waited;
@@ -20,9 +21,8 @@ pub(crate) struct DrainArguments {
     /// Storage nodes by name or id; disks by id, by the beginning of an id, or as NODE:PATH.
     #[arg(value_name = "DISK|NODE", required = true)]
     targets: Vec<String>,
-    /// Check that the data has another place, and show the moves. Change nothing.
-    #[arg(long, conflicts_with = "wait")]
-    dry_run: bool,
+    #[command(flatten)]
+    consent: Consent,
     /// Let the disks take data again. This also brings back removed disks that have registered again.
     #[arg(long, conflicts_with_all = ["wait", "dry_run"])]
     cancel: bool,
@@ -36,9 +36,8 @@ pub(crate) struct RemoveDiskArguments {
     /// Disks by id, by the beginning of an id, or as NODE:PATH.
     #[arg(value_name = "DISK", required = true)]
     disks: Vec<String>,
-    /// Check that the disks can be removed. Change nothing.
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    consent: Consent,
     #[command(flatten)]
     wait: WaitArguments,
 }
@@ -48,16 +47,15 @@ pub(crate) struct RemoveDiskArguments {
 pub(crate) struct RemoveNodeArguments {
     /// Name or id of the node.
     name: String,
-    /// Check that the node can be removed. Change nothing.
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    consent: Consent,
     #[command(flatten)]
     wait: WaitArguments,
 }
 
 pub(super) fn drain(cli: &Cli, arguments: &DrainArguments) -> Result<ExitCode> {
     let targets = &arguments.targets;
-    if arguments.dry_run {
+    if arguments.consent.dry_run {
         return dry_run(cli, targets);
     }
     let waited = if arguments.cancel {
@@ -66,7 +64,7 @@ pub(super) fn drain(cli: &Cli, arguments: &DrainArguments) -> Result<ExitCode> {
             is_timed_out: false,
         }
     } else {
-        start(cli, targets, arguments.wait)?
+        start(cli, targets, arguments.consent, arguments.wait)?
     };
     show(cli, &waited)
 }
@@ -85,7 +83,7 @@ pub(super) fn remove_disk(cli: &Cli, arguments: &RemoveDiskArguments) -> Result<
         })
     };
     let checked = remove(&arguments.disks, true)?;
-    if let Some(code) = prepare(cli, &checked, arguments.dry_run, arguments.wait)? {
+    if let Some(code) = prepare(cli, &checked, arguments.consent, arguments.wait)? {
         return Ok(code);
     }
     let removed = remove(&checked.disks, false)?;
@@ -95,16 +93,13 @@ pub(super) fn remove_disk(cli: &Cli, arguments: &RemoveDiskArguments) -> Result<
 
 pub(super) fn remove_node(cli: &Cli, arguments: &RemoveNodeArguments) -> Result<ExitCode> {
     let node = arguments.name.clone();
-    // Without these options, the command also works with servers of earlier releases.
-    if arguments.dry_run || arguments.wait.wait {
-        let body = NodeRemovalCheck {
-            node: node.clone(),
-            drains_first: arguments.wait.wait,
-        };
-        let checked = request(async || cli.api.post(removal::CHECK_NODE_PATH, &body).await)?;
-        if let Some(code) = prepare(cli, &checked, arguments.dry_run, arguments.wait)? {
-            return Ok(code);
-        }
+    let body = NodeRemovalCheck {
+        node: node.clone(),
+        drains_first: arguments.wait.wait,
+    };
+    let checked = request(async || cli.api.post(removal::CHECK_NODE_PATH, &body).await)?;
+    if let Some(code) = prepare(cli, &checked, arguments.consent, arguments.wait)? {
+        return Ok(code);
     }
     change(cli, api::REMOVE_NODE, &NodeReference { node })?;
     Ok(ExitCode::SUCCESS)
@@ -114,17 +109,19 @@ pub(super) fn remove_node(cli: &Cli, arguments: &RemoveNodeArguments) -> Result<
 fn prepare(
     cli: &Cli,
     checked: &Removal,
-    is_dry_run: bool,
+    consent: Consent,
     wait: WaitArguments,
 ) -> Result<Option<ExitCode>> {
-    match (checked.placement_groups, is_dry_run) {
-        (0, false) => Ok(None),
-        (0, true) => cli
-            .print(checked, || checked.done.clone())
-            .map(|()| Some(ExitCode::SUCCESS)),
+    match (checked.placement_groups, consent.dry_run) {
+        (0, false) => consent.require_for(&checked.losses).map(|()| None),
+        (0, true) => {
+            warn(&checked.losses);
+            cli.print(checked, || checked.done.clone())?;
+            Ok(Some(ExitCode::SUCCESS))
+        }
         (_, true) => dry_run(cli, &checked.disks).map(Some),
         (_, false) => {
-            let waited = start(cli, &checked.disks, wait)?;
+            let waited = start(cli, &checked.disks, consent, wait)?;
             waited.is_timed_out.then(|| show(cli, &waited)).transpose()
         }
     }
@@ -136,8 +133,16 @@ fn dry_run(cli: &Cli, targets: &[String]) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Starts a drain, and follows it if `--wait` is given.
-fn start(cli: &Cli, targets: &[String], wait: WaitArguments) -> Result<Waited<DrainStatus>> {
+/// Starts a drain, and follows it if `--wait` is given. A drain that lowers the protection needs the consent.
+fn start(
+    cli: &Cli,
+    targets: &[String],
+    consent: Consent,
+    wait: WaitArguments,
+) -> Result<Waited<DrainStatus>> {
+    if !consent.yes {
+        consent.require_for(&call(cli, targets, DrainAction::DryRun)?.losses)?;
+    }
     let first = send(cli, targets, DrainAction::Start)?;
     let body = DrainRequest {
         targets: first.disks.clone(),
@@ -161,14 +166,21 @@ fn start(cli: &Cli, targets: &[String], wait: WaitArguments) -> Result<Waited<Dr
     wait.follow("drain", poll, progress)
 }
 
+/// Like `call`, and shows the warnings.
 fn send(cli: &Cli, targets: &[String], action: DrainAction) -> Result<DrainStatus> {
+    call(cli, targets, action).inspect(|status| warn(&status.warnings))
+}
+
+fn call(cli: &Cli, targets: &[String], action: DrainAction) -> Result<DrainStatus> {
     let targets = targets.to_vec();
     let body = DrainRequest { targets, action };
-    let status: DrainStatus = request(async || cli.api.post(drain::PATH, &body).await)?;
-    for warning in &status.warnings {
+    request(async || cli.api.post(drain::PATH, &body).await)
+}
+
+fn warn(warnings: &[String]) {
+    for warning in warnings {
         report_line(&format!("cairn: warning: {warning}"));
     }
-    Ok(status)
 }
 
 fn show(cli: &Cli, waited: &Waited<DrainStatus>) -> Result<ExitCode> {

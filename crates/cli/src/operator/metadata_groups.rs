@@ -6,6 +6,7 @@ use cairn_admin::listener::api::{self, LeaderTransfer};
 use cairn_admin::move_group::{self, MoveGroup, MovedGroup};
 use clap::Subcommand;
 
+use super::consent::Consent;
 use super::status::tables::groups_text;
 use super::{Cli, change, fetch, request};
 
@@ -42,9 +43,8 @@ pub(crate) enum MetadataGroupCommand {
         /// Let all metadata nodes vote in the group again, which is the default.
         #[arg(long, conflicts_with = "nodes")]
         all: bool,
-        /// Check the move, and change nothing.
-        #[arg(long)]
-        dry_run: bool,
+        #[command(flatten)]
+        consent: Consent,
     },
     /// Make another node the leader of a metadata group.
     ///
@@ -76,14 +76,19 @@ pub(super) fn run(cli: &Cli, command: Option<&MetadataGroupCommand>) -> Result<(
             group,
             nodes,
             all,
-            dry_run,
+            consent,
         } => {
-            let body = MoveGroup {
+            let mut body = MoveGroup {
                 group: *group,
                 nodes: if *all { Vec::new() } else { nodes.clone() },
-                is_dry_run: *dry_run,
+                is_dry_run: true,
             };
-            let moved: MovedGroup = request(cli.api.post(move_group::PATH, &body))?;
+            let mut moved: MovedGroup = request(cli.api.post(move_group::PATH, &body))?;
+            if !consent.dry_run {
+                consent.require_for(&moved.losses)?;
+                body.is_dry_run = false;
+                moved = request(cli.api.post(move_group::PATH, &body))?;
+            }
             cli.print(&moved, || moved.done.clone())
         }
         MetadataGroupCommand::TransferLeader { group, name } => {

@@ -25,11 +25,13 @@ pub(crate) enum NodeCommand {
     /// Move all data off storage nodes.
     ///
     /// No more data is written to them. The command is refused if the other disks cannot take the data. The data of
-    /// a node that is down is rebuilt at once, without the delay of the setting `cluster.away_grace`.
+    /// a node that is down is rebuilt at once, without the delay of the setting `cluster.away_grace`. If objects
+    /// would then survive fewer failures, the command asks first.
     Drain(drain::DrainArguments),
     /// Remove a node from the cluster permanently.
     ///
-    /// With --wait, the data of a storage node is first moved to other nodes.
+    /// With --wait, the data of a storage node is first moved to other nodes. If objects or metadata would then survive
+    /// fewer failures, the command asks first.
     Remove(drain::RemoveNodeArguments),
     /// Wait until a process can be stopped safely.
     ///

@@ -128,7 +128,17 @@ fn one_of_four_disks_is_given_up() {
     let (_scratch, options) = serve(4);
     let server = start_with_objects(&options);
     let disk = options.disks[0].display();
-    let drain = run(&server, &format!("disk drain {disk}"), 0);
+    for command in [&["disk", "drain"][..], &["disk", "remove", "--wait"]] {
+        let refused = server.admin(&[command, &[disk.to_string().as_str()]].concat());
+        let reason = String::from_utf8_lossy(&refused.stderr);
+        assert!(
+            reason.contains("from 2+2 to 2+1") && reason.contains("--yes"),
+            "{reason}"
+        );
+        assert_eq!(refused.status.code(), Some(1));
+    }
+    let drain = run(&server, &format!("disk drain {disk} --yes"), 0);
+    assert_eq!(drain["losses"], drain["warnings"]);
     assert!(
         drain["warnings"].to_string().contains("from 2+2 to 2+1"),
         "{drain}"

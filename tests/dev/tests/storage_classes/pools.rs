@@ -122,7 +122,7 @@ fn conversion_follows_the_mapping_and_the_emptied_disks_can_be_drained() {
     admin(server, "storage-class unset GLACIER_IR");
     admin(server, "convert --all --wait");
     eventually(server, || stored_mib(server) == [8, 0]);
-    admin(server, &format!("disk drain {hdd} --wait"));
+    admin(server, &format!("disk drain {hdd} --wait --yes"));
     check(server, "cold", &cold);
 }
 

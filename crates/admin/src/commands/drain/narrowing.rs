@@ -9,7 +9,14 @@ use cairn_types::id::DiskId;
 use crate::commands::Admin;
 use crate::manage::outlook::Outlook;
 
-/// Returns the warning for such a drain; `None` for any other.
+/// Effect of such a drain.
+pub(super) struct Narrowing {
+    pub(super) warning: String,
+    /// Whether objects survive the loss of fewer disks afterwards.
+    pub(super) lowers_parity: bool,
+}
+
+/// Returns the effect of such a drain; `None` for any other.
 ///
 /// # Errors
 /// When the other disks cannot take the objects.
@@ -17,7 +24,7 @@ pub(super) async fn check(
     admin: &Admin,
     outlook: &Outlook,
     leaving: &[DiskId],
-) -> Result<Option<String>, ChangeError> {
+) -> Result<Option<Narrowing>, ChangeError> {
     let Outlook { layout, usage, .. } = outlook;
     let disks = layout.disks_of_class("").map(|disk| disk.id);
     let is_gone =
@@ -73,8 +80,11 @@ pub(super) async fn check(
             Size(stored)
         )));
     }
-    Ok(Some(format!(
-        "all objects are re-encoded from {old} to {new}, which survives the loss of {}",
-        counted(new.m() as u64, "disk")
-    )))
+    Ok(Some(Narrowing {
+        warning: format!(
+            "all objects are re-encoded from {old} to {new}, which survives the loss of {}",
+            counted(new.m() as u64, "disk")
+        ),
+        lowers_parity: new.m() < old.m(),
+    }))
 }
