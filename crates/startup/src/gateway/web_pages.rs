@@ -14,10 +14,21 @@ use hyper::body::Incoming;
 use crate::gateway::trusted_proxies;
 use crate::system::open_files;
 
+/// Response to a browser on another machine that uses plain HTTP.
+const NEEDS_HTTPS: &str = "\
+This connection is not encrypted, so the console takes no keys over it. Choose one of these:
+
+- Turn on HTTPS, in the gateway or in a proxy that s3.trusted_proxies lists.
+- Forward the ports, as with `ssh -L 9000:127.0.0.1:9000 -L 9001:127.0.0.1:9001 MACHINE`, and open http://127.0.0.1:9001.
+- In a network that you trust, put the address of this page into the setting console.public_url.
+";
+
 /// Web pages of a gateway or of a single server. They respond with 503 until the gateway has started.
 pub struct WebPages {
     proxies: TrustedProxies,
     has_public_url: bool,
+    /// Whether other machines get no pages over plain HTTP, unless a setting asks for that.
+    guards_plain_http: bool,
     tls: OnceLock<Arc<Tls>>,
     pages: OnceLock<Arc<Pages>>,
 }
@@ -25,10 +36,25 @@ pub struct WebPages {
 impl WebPages {
     /// Adds the pages to `console`. Returns `None` if they are off.
     pub fn mount(config: &Config, console: &AdminListener) -> Option<Arc<Self>> {
+        Self::create(config, console, false)
+    }
+
+    /// Like `mount`, for a gateway of a cluster. Its port must be open to the other machines, which is no decision of the
+    /// operator to take secret keys from them in the clear.
+    pub fn mount_in_cluster(config: &Config, console: &AdminListener) -> Option<Arc<Self>> {
+        Self::create(config, console, true)
+    }
+
+    fn create(
+        config: &Config,
+        console: &AdminListener,
+        guards_plain_http: bool,
+    ) -> Option<Arc<Self>> {
         config.console.pages.then(|| {
             let pages = Arc::new(Self {
                 proxies: trusted_proxies(&config.s3),
                 has_public_url: config.console.public_url().is_some(),
+                guards_plain_http,
                 tls: OnceLock::new(),
                 pages: OnceLock::new(),
             });
@@ -52,11 +78,23 @@ impl WebPages {
     /// secret into a plain page. Behind a proxy, the proxy has to redirect.
     fn secure_location(&self, browser: &Browser, uri: &Uri) -> Option<HeaderValue> {
         self.tls.get()?;
-        if browser.is_secure() || browser.is_behind_proxy() || self.has_public_url {
+        if !self.is_plain_by_default(browser) {
             return None;
         }
         let location = format!("https://{}{}", browser.host()?, uri.path_and_query()?);
         HeaderValue::from_bytes(location.as_bytes()).ok()
+    }
+
+    /// Whether a browser uses plain HTTP, and neither a proxy nor `console.public_url` has chosen that.
+    fn is_plain_by_default(&self, browser: &Browser) -> bool {
+        !browser.is_secure() && !browser.is_behind_proxy() && !self.has_public_url
+    }
+
+    /// Whether a browser gets no page, because what it enters would cross the network in the clear.
+    fn refuses(&self, browser: &Browser) -> bool {
+        let address = browser.address();
+        let is_local = address.is_some_and(|address| address.to_canonical().is_loopback());
+        self.guards_plain_http && !is_local && self.is_plain_by_default(browser)
     }
 }
 
@@ -70,6 +108,9 @@ impl listener::Pages for WebPages {
                 let mut response = listener::text(StatusCode::SEE_OTHER, "use HTTPS\n");
                 response.headers_mut().insert(header::LOCATION, location);
                 return response.map(page_body);
+            }
+            if self.refuses(&browser) {
+                return listener::text(StatusCode::FORBIDDEN, NEEDS_HTTPS).map(page_body);
             }
             let Some(pages) = self.pages.get() else {
                 let reason =
@@ -90,5 +131,34 @@ impl listener::Pages for WebPages {
             let (stream, version) = tls.accept_http_1(handshake).await?;
             Ok((Box::new(stream) as Box<dyn Transport>, version))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http::HeaderMap;
+
+    use super::*;
+
+    #[test]
+    fn gateway_of_a_cluster_refuses_plain_http_from_other_machines_unless_asked() {
+        for (peer, tls_version, has_public_url, is_refused) in [
+            ("192.0.2.7:1", None, false, true),
+            ("192.0.2.7:1", Some("1.3"), false, false),
+            ("192.0.2.7:1", None, true, false),
+            ("127.0.0.1:1", None, false, false),
+            ("[::ffff:127.0.0.1]:1", None, false, false),
+        ] {
+            let pages = WebPages {
+                proxies: trusted_proxies(&Config::default().s3),
+                has_public_url,
+                guards_plain_http: true,
+                tls: OnceLock::new(),
+                pages: OnceLock::new(),
+            };
+            let peer = peer.parse().unwrap();
+            let browser = pages.proxies.browser(peer, tls_version, &HeaderMap::new());
+            assert_eq!(pages.refuses(&browser), is_refused, "{peer}");
+        }
     }
 }
