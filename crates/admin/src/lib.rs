@@ -12,6 +12,7 @@
 //! A request goes from `listener` to the module of its subject in `commands`. No module imports one
 //! that is listed after it.
 //!
+//! - `storage_keys` derives the keys that a storage node has in place of the root keys.
 //! - `manage` adds and removes nodes, transfers leaders, and finds nodes and disks by name.
 //! - `commands` has [`Admin`], and the paths, JSON types and handlers of each subject of
 //!   `cairn admin`. Flags and printed text are in `cairn_cli::operator`.
@@ -22,6 +23,7 @@ mod commands;
 pub mod gauges;
 pub mod listener;
 pub mod manage;
+pub mod storage_keys;
 
 pub use commands::{
     Admin, Authenticate, MissingProcess, Outbound, PlaceChecker, WebsiteUrl, access, accounts,

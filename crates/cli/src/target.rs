@@ -9,6 +9,7 @@ mod machines;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
+use cairn_admin::storage_keys;
 use cairn_admin_api::peer::AdminClient;
 use cairn_config::{Environment, installed};
 use cairn_runtime::text;
@@ -32,8 +33,14 @@ pub(crate) fn client(arguments: &TargetArguments) -> Result<AdminClient> {
         None => {}
     }
     let settings = Path::new(installed::CLUSTER_DIRECTORY);
-    service_keys(installed::CLUSTER_KEYS_FILE, &environment)
-        .and_then(|keys| machines::of_member(settings, keys, &environment))
+    let keys = service_keys(installed::CLUSTER_KEYS_FILE, &environment);
+    ensure!(
+        keys.as_ref()
+            .is_none_or(|keys| keys.access_key != storage_keys::ACCESS_KEY),
+        "a machine with only a storage node has no root keys: run the command on a machine with another role, or on \
+         your own computer with --cluster"
+    );
+    keys.and_then(|keys| machines::of_member(settings, keys, &environment))
         .map_or_else(|| local(arguments), Ok)
 }
 
@@ -44,7 +51,10 @@ pub(crate) fn one_process(arguments: &TargetArguments) -> Result<AdminClient> {
         arguments.cluster.is_none() && (names_process(arguments) || !has_cluster),
         "node prepare-stop concerns one process: name it with --config or --console-address, and leave out --cluster"
     );
-    local(arguments)
+    let mut client = local(arguments)?;
+    let of_storage: Vec<_> = client.signers.iter().map(storage_keys::signer).collect();
+    client.signers.extend(of_storage);
+    Ok(client)
 }
 
 /// Returns the directory or file of the cluster that `client` would call; `None` for a process of this machine.

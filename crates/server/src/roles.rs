@@ -20,9 +20,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
-use cairn_admin::Admin;
+use anyhow::{Context, Result, ensure};
 use cairn_admin::listener::{AdminListener, Probe};
+use cairn_admin::{Admin, storage_keys};
 use cairn_admin_api::status::{NotReadyReason, Readiness};
 use cairn_cluster_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_cluster_client::reports::WriteHealth;
@@ -119,6 +119,11 @@ impl RoleSetup {
     pub fn new(role: Role, config: Config, environment: &Environment) -> Result<Self> {
         config.check_role(role)?;
         let root = RootKeys::of_cluster(&config, environment)?;
+        // Otherwise every storage machine would have working root keys again.
+        ensure!(
+            role == Role::Storage || root.primary.access_key != storage_keys::ACCESS_KEY,
+            "CAIRN_ROOT_ACCESS_KEY is that of the storage keys: give gateways and metadata nodes the root keys"
+        );
         Ok(Self {
             role,
             secrets: Secrets::configured(root, &config, environment)?,
@@ -164,12 +169,12 @@ async fn serve(setup: RoleSetup, signals: StopSignals) -> Result<()> {
         console.use_cluster_tls(tls);
     }
     let clock = Arc::clone(&context.clock);
-    let authenticate = stopping::stop_check(&secrets.root.primary, &config.s3.region, clock);
+    let authenticate = stopping::stop_check(role, &secrets.root.primary, &config.s3.region, clock);
     console.open_stop(authenticate, Arc::new(stop.clone()));
     let (audit, audit_tasks) =
         MonitoredProcess::new(role, &config).start_audit(&config, &remotes, &context)?;
     let pages = match role {
-        Role::Gateway => WebPages::mount(&config, &console),
+        Role::Gateway => WebPages::mount_in_cluster(&config, &console),
         Role::Meta | Role::Storage => None,
     };
     let console_tasks = context.tasks.child();

@@ -5,7 +5,6 @@ name: cairn
 
 x-environment: &environment
   CAIRN_CLUSTER_MEMBERS: meta-1=meta-1:9101,meta-2=meta-2:9101,meta-3=meta-3:9101
-  CAIRN_CLUSTER_MASTER_KEY_FILE: /keys/master.key
   CAIRN_ROOT_ACCESS_KEY_FILE: /keys/root-access-key
   CAIRN_ROOT_SECRET_KEY_FILE: /keys/root-secret-key
   CAIRN_TLS_CA_FILE: /data/tls/ca.crt
@@ -14,6 +13,7 @@ x-environment: &environment
 
 x-meta-environment: &meta-environment
   <<: *environment
+  CAIRN_CLUSTER_MASTER_KEY_FILE: /keys/master.key
   CAIRN_NODE_ADDRESS: 0.0.0.0:9101
   CAIRN_META_DIRECTORY: /data/meta
   CAIRN_POOL_PROFILE: 2+2
@@ -27,6 +27,7 @@ x-storage-environment: &storage-environment
 
 x-gateway-environment: &gateway-environment
   <<: *environment
+  CAIRN_CLUSTER_MASTER_KEY_FILE: /keys/master.key
   CAIRN_ENGINE_SPOOL_DIRECTORY: /data
   CAIRN_NODE_STATE_DIRECTORY: /data
   CAIRN_S3_TRUSTED_PROXIES: ${NETWORK_PREFIX:-172.29.90}.254
@@ -84,6 +85,7 @@ services:
       - ./setup:/setup:ro,z
       - authority:/data
       - keys:/keys
+      - storage-keys:/storage-keys
       - meta-1:/nodes/meta-1
       - meta-2:/nodes/meta-2
       - meta-3:/nodes/meta-3
@@ -110,19 +112,19 @@ services:
   storage-1:
     <<: *storage
     environment: {<<: *storage-environment, CAIRN_NODE_NAME: storage-1, CAIRN_NODE_ADVERTISE: "storage-1:9201"}
-    volumes: ["storage-1:/data", "keys:/keys:ro"]
+    volumes: ["storage-1:/data", "storage-keys:/keys:ro"]
   storage-2:
     <<: *storage
     environment: {<<: *storage-environment, CAIRN_NODE_NAME: storage-2, CAIRN_NODE_ADVERTISE: "storage-2:9201"}
-    volumes: ["storage-2:/data", "keys:/keys:ro"]
+    volumes: ["storage-2:/data", "storage-keys:/keys:ro"]
   storage-3:
     <<: *storage
     environment: {<<: *storage-environment, CAIRN_NODE_NAME: storage-3, CAIRN_NODE_ADVERTISE: "storage-3:9201"}
-    volumes: ["storage-3:/data", "keys:/keys:ro"]
+    volumes: ["storage-3:/data", "storage-keys:/keys:ro"]
   storage-4:
     <<: *storage
     environment: {<<: *storage-environment, CAIRN_NODE_NAME: storage-4, CAIRN_NODE_ADVERTISE: "storage-4:9201"}
-    volumes: ["storage-4:/data", "keys:/keys:ro"]
+    volumes: ["storage-4:/data", "storage-keys:/keys:ro"]
 
   gateway-1:
     <<: *gateway
@@ -172,6 +174,8 @@ volumes:
   authority:
   # The root keys and the master key.
   keys:
+  # The keys that storage nodes have in place of the root keys.
+  storage-keys:
   # The data of each process, and its own certificate and key.
   meta-1:
   meta-2:

@@ -25,6 +25,19 @@ fn storage_nodes_take_turns_and_get_no_new_shards() {
     let client = first_client(&cluster);
     let body = vec![7; 100_000];
 
+    let pid = cluster.description().process("storage-1").pid.unwrap();
+    let variables = std::fs::read_to_string(format!("/proc/{pid}/environ")).unwrap();
+    let with_storage_keys = |name| {
+        let variables = variables.split('\0').filter_map(|one| one.split_once('='));
+        let keys = variables.filter(|(name, _)| name.starts_with("CAIRN_ROOT_"));
+        let mut command = prepare_stop(&cluster, name, &["--cancel"]);
+        command.envs(keys).output().unwrap()
+    };
+    assert_exit(&with_storage_keys("storage-1"), 0, "not preparing to stop");
+    for name in ["meta-1", "gateway-1"] {
+        assert_exit(&with_storage_keys(name), 1, "InvalidAccessKeyId");
+    }
+
     let (first, (second, waiting)) = race(&cluster, ["storage-1", "storage-2"]);
     let written = || {
         let scrape = cluster.description().process(first).scrape().unwrap();

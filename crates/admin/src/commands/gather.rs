@@ -7,14 +7,17 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_admin_api::ErrorCode;
 use cairn_admin_api::peer::{CommandError, NO_RESPONSE, RESPONSE_TIMEOUT, console_of};
-use cairn_admin_api::status::{ClusterStatus, NodeState, NodeStatus};
+use cairn_admin_api::status::{ClusterStatus, NodeRole, NodeState, NodeStatus};
 use cairn_status::monitor::Monitor;
 use futures::{StreamExt, stream};
 use http::{Request, StatusCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
+
+use crate::storage_keys;
 
 /// Timeout for the response of another process.
 pub(super) const PROCESS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -140,9 +143,22 @@ async fn fetch<T: Part>(
 ) -> Result<T, String> {
     let fetching = async {
         let console = monitor.inspector.console_at(locate(node).await?).await;
-        let signer = &monitor.inspector.keys.root;
+        let root = &monitor.inspector.keys.root;
         let now = monitor.inspector.meta.clock().now();
-        let response = signer.send(&console, request, now, RESPONSE_TIMEOUT).await;
+        let signer = match node.role {
+            NodeRole::Storage => storage_keys::signer(root),
+            _ => root.clone(),
+        };
+        let first = signer.send(&console, request.clone(), now, RESPONSE_TIMEOUT);
+        let response = match first.await {
+            // During an upgrade, some storage nodes accept only the root keys.
+            Err(error)
+                if node.role == NodeRole::Storage && error.code() == Some(ErrorCode::WrongKey) =>
+            {
+                root.send(&console, request, now, RESPONSE_TIMEOUT).await
+            }
+            response => response,
+        };
         let part = response.and_then(|body| Ok(serde_json::from_slice(&body)?));
         part.map_err(reason_of)
     };

@@ -12,10 +12,10 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_admin::Authenticate;
 use cairn_admin::listener::stop::{StopControl, StopState, StopStatus};
-use cairn_config::RootCredentials;
-use cairn_policy::{CanonicalId, Credential, Identity};
+use cairn_admin::{Authenticate, storage_keys};
+use cairn_config::{Role, RootCredentials};
+use cairn_policy::{CanonicalId, Credential, Identity, SecretKey};
 use cairn_runtime::SharedClock;
 use cairn_startup::services::root_user;
 use cairn_startup::services::root_user::root_check;
@@ -258,13 +258,26 @@ async fn watch_neighbors(neighbors: Option<&mut Neighbors>) -> Infallible {
     }
 }
 
-/// Creates the check of signatures for requests to stop. It needs no cluster, so it works during the start.
-pub(super) fn stop_check(root: &RootCredentials, region: &str, clock: SharedClock) -> Authenticate {
-    let (access_key, secret) = root_user::key_pair(root);
+/// Creates the check of signatures for requests about this process. It needs no cluster, so it works during the start.
+/// A storage node that has the root keys also accepts the storage keys.
+pub(super) fn stop_check(
+    role: Role,
+    own: &RootCredentials,
+    region: &str,
+    clock: SharedClock,
+) -> Authenticate {
+    let mut pairs = vec![root_user::key_pair(own)];
+    if role == Role::Storage {
+        let secret = SecretKey::new(&storage_keys::secret_key(own.secret_key.expose()));
+        pairs.push((storage_keys::ACCESS_KEY.to_owned(), secret));
+    }
     let id = CanonicalId::parse("root").expect("a word is a valid id");
     let identity = Arc::new(Identity::root(id));
-    let credential = Credential { secret, identity };
     root_check(region, clock, move |key| {
-        (key == access_key).then(|| credential.clone())
+        let (_, secret) = pairs.iter().find(|(access_key, _)| access_key == key)?;
+        Some(Credential {
+            secret: secret.clone(),
+            identity: Arc::clone(&identity),
+        })
     })
 }
