@@ -1,6 +1,7 @@
 //! Rotation of the root keys. A process reads them only at its start, so the site restarts all of them.
 
 use anyhow::{Context, Result};
+use cairn_admin::storage_keys;
 use cairn_runtime::{Secret, random, text};
 
 use super::Outcome;
@@ -43,6 +44,14 @@ impl RootPair {
         Self {
             access_key: format!("root{:016x}", random::u64()),
             secret_key: Secret::new(format!("{:032x}", random::u128())),
+        }
+    }
+
+    /// Returns the pair that a storage node gets in place of this one.
+    pub(super) fn for_storage(&self) -> Self {
+        Self {
+            access_key: storage_keys::ACCESS_KEY.to_owned(),
+            secret_key: Secret::new(storage_keys::secret_key(self.secret_key.expose())),
         }
     }
 

@@ -58,3 +58,10 @@ pub(super) struct Recipient {
     /// Name of those two files, without `.crt` and `.key`.
     pub(super) stem: String,
 }
+
+/// Describes a rotation that has not restarted a machine or a pod, as when the cluster cannot spare it.
+fn stopped_at(name: &str) -> String {
+    format!(
+        "the rotation has stopped at {name}; to resume, remove the cause, and repeat the command"
+    )
+}

@@ -12,6 +12,13 @@ use super::Folder;
 /// Directory with the keys of a machine.
 const SETTINGS: &str = "/etc/cairn/cluster";
 
+/// Directory with the lock that every change of a machine holds, as `begin_change` in `remote.sh` does.
+const STATE: &str = "/run/cairn-cluster";
+
+/// Shell word for the functions of `cairn-cluster` that run on a machine, wherever the package is installed.
+const REMOTE_FUNCTIONS: &str =
+    r#""$(dirname "$(realpath "$(command -v cairn-cluster)")")/../share/cairn/cluster/remote.sh""#;
+
 /// Line with which the output of a script begins, because a login may print something before it.
 const OUTPUT_START: &str = "cairn-output";
 
@@ -56,7 +63,7 @@ impl Machine {
         let script = format!(
             "{{\ntrap '' HUP PIPE\nset -e\numask 027\n\
              [ \"$(cat {SETTINGS}/id)\" = {id} ] || {{ echo 'It is not in this cluster.' >&2; exit {EXIT_UNREACHABLE}; }}\n\
-             exec 9<{SETTINGS}/id\nflock 9\necho {OUTPUT_START}\n{commands}\n}}\n"
+             mkdir -p {STATE}\nexec 9>{STATE}/lock\nflock 9\necho {OUTPUT_START}\n{commands}\n}}\n"
         );
         let mut ssh = Command::new("ssh");
         ssh.args(["-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=20"]);
@@ -77,23 +84,13 @@ impl Machine {
         }
     }
 
-    /// Replaces a file between a stop and a start of the running roles. Their stop needs the old root keys, and
-    /// their start the new ones.
-    pub(in super::super) fn restart_with(&self, name: &str, content: &str) -> Result<()> {
-        let draft = self.draft(name, content);
-        let replace = self.replace(name);
-        let commands = format!(
-            r#"{draft}
-units=
-for unit in cairn-gateway cairn-storage cairn-meta; do
-    if systemctl --quiet is-active $unit; then units="$units $unit"; fi
-done
-if [ -n "$units" ]; then
-    trap 'systemctl start $units' EXIT
-    systemctl stop $units
-fi
-{replace}"#
-        );
+    /// Restarts the roles with a new `root-keys.env`, by the same function as `cairn-cluster restart`. Fails without a
+    /// change if the cluster cannot spare the machine.
+    pub(in super::super) fn restart_with_keys(&self, keys: &str) -> Result<()> {
+        let keys = quote(keys);
+        // The function takes the lock itself.
+        let commands =
+            format!("exec 9>&-\nprintf %s {keys} | bash {REMOTE_FUNCTIONS} restart_roles rotation");
         self.run(&commands).map(drop)
     }
 

@@ -19,7 +19,7 @@ use super::super::folders::machine::Machine;
 use super::super::folders::{Folder, StoredFile};
 use super::super::root_keys::RootPair;
 use super::super::waiting::{Waiter, require_up};
-use super::{Certification, MasterKeyFiles, Recipient, Site};
+use super::{Certification, MasterKeyFiles, Recipient, Site, stopped_at};
 use crate::arguments::TargetArguments;
 use crate::operator::{report_line, request};
 use crate::target::client;
@@ -33,7 +33,7 @@ const CERTIFICATE_DAYS: u64 = 1_825;
 pub(in super::super) struct ClusterDirectory {
     path: PathBuf,
     processes: Processes,
-    /// The directory, locked against a second rotation.
+    /// The directory, locked against a second rotation, and against `cairn-cluster up`, `restart` and `upgrade`.
     _lock: File,
 }
 
@@ -56,7 +56,10 @@ impl ClusterDirectory {
         let lock = File::open(&path).with_context(|| format!("cannot open {}", path.display()))?;
         // A file system without locks is no obstacle.
         if matches!(lock.try_lock(), Err(TryLockError::WouldBlock)) {
-            bail!("another rotation is running in {}", path.display());
+            bail!(
+                "another rotation, or cairn-cluster, is running in {}",
+                path.display()
+            );
         }
         Ok(Self {
             path,
@@ -65,12 +68,11 @@ impl ClusterDirectory {
         })
     }
 
-    fn machines(&self) -> impl Iterator<Item = &Machine> {
-        let machines = match &self.processes {
+    fn machines(&self) -> &[(Machine, Vec<Role>)] {
+        match &self.processes {
             Processes::Local(_) => &[],
-            Processes::Machines(machines) => machines.as_slice(),
-        };
-        machines.iter().map(|(machine, _)| machine)
+            Processes::Machines(machines) => machines,
+        }
     }
 }
 
@@ -82,10 +84,7 @@ impl Site for ClusterDirectory {
             Processes::Machines(machines) => machines,
         };
         let mut first_error = None;
-        for (machine, _) in machines
-            .iter()
-            .filter(|(_, roles)| roles != &[Role::Storage])
-        {
+        for (machine, _) in machines.iter().filter(|(_, roles)| !is_only_storage(roles)) {
             match machine.run("cairn-cluster admin status --json || [ $? -eq 2 ]") {
                 Ok(output) => return serde_json::from_str(&output).context("parse the status"),
                 Err(error) => first_error = first_error.or(Some(error)),
@@ -94,12 +93,14 @@ impl Site for ClusterDirectory {
         Err(first_error.unwrap_or_else(|| anyhow!("no machine runs a metadata node")))
     }
 
-    /// Includes the machines that run only a storage node, because they may get other roles later.
     fn master_key_files(&self) -> Result<MasterKeyFiles> {
-        let on = |machine: &Machine| StoredFile::new(Rc::new(machine.clone()), MASTER_KEY);
+        let holders = self.machines().iter();
+        let holders = holders.filter(|(_, roles)| !is_only_storage(roles));
+        let copies =
+            holders.map(|(machine, _)| StoredFile::new(Rc::new(machine.clone()), MASTER_KEY));
         Ok(MasterKeyFiles {
             main: file_at(&self.path.join(MASTER_KEY)),
-            copies: self.machines().map(on).collect(),
+            copies: copies.collect(),
         })
     }
 
@@ -145,26 +146,45 @@ impl Site for ClusterDirectory {
             "the root keys of a local cluster are in its cluster.json: stop the cluster, and change them there"
         );
         // No machine restarts unless all can be reached.
-        for machine in self.machines() {
+        for (machine, _) in self.machines() {
             machine.run(":")?;
         }
         Ok(file_at(&self.path.join(ROOT_KEYS)))
     }
 
     fn install_root_keys(&self, pair: &RootPair, waiter: &Waiter) -> Result<()> {
-        for machine in self.machines() {
+        let for_storage = pair.for_storage();
+        for (machine, roles) in self.machines() {
             waiter.until(|| require_up(&self.status()?, |_| true))?;
-            let present = StoredFile::new(Rc::new(machine.clone()), ROOT_KEYS).require()?;
-            let wanted = pair.replace_in(&present);
+            let name = &machine.name;
+            let own_pair = if is_only_storage(roles) {
+                &for_storage
+            } else {
+                pair
+            };
+            let file = StoredFile::new(Rc::new(machine.clone()), ROOT_KEYS);
+            let present = file.require()?;
+            let wanted = own_pair.replace_in(&present);
             if wanted != present {
-                report_line(&format!("restarting {}", machine.name));
-                machine.restart_with(ROOT_KEYS, &wanted)?;
+                report_line(&format!("restarting {name}"));
+                machine
+                    .restart_with_keys(&wanted)
+                    .with_context(|| stopped_at(name))?;
+                ensure!(
+                    file.require()? == wanted,
+                    "{name} has not taken the keys: run `cairn-cluster upgrade`, and repeat the command to resume"
+                );
             }
             machine.run("cairn-cluster wait")?;
         }
         let file = file_at(&self.path.join(ROOT_KEYS));
         file.write(&pair.replace_in(&file.require()?))
     }
+}
+
+/// Whether a machine with these roles must get neither the master key nor the root keys.
+fn is_only_storage(roles: &[Role]) -> bool {
+    roles == [Role::Storage]
 }
 
 /// Returns the machines for which `cairn-cluster` has packed keys.

@@ -14,13 +14,20 @@ use super::super::folders::{Folder, StoredFile};
 use super::super::program;
 use super::super::root_keys::{ACCESS_KEY, RootPair, SECRET_KEY};
 use super::super::waiting::{Waiter, require_up};
-use super::{Certification, MasterKeyFiles, Recipient, Site};
+use super::{Certification, MasterKeyFiles, Recipient, Site, stopped_at};
 use crate::operator::report_line;
 
 /// Components with root keys, in the order of their restarts. The controller follows the gateways that it calls.
 const RESTART_ORDER: [&str; 5] = ["meta", "storage", "gateway", "dev", "controller"];
 
-/// Annotation of the pods with the access key of their root keys. A new value restarts the pods, and the same
+/// Components that the cluster may be unable to spare. Kubernetes goes on after a refusal of `prepare-stop`, so their
+/// pods are restarted one by one from here.
+const NODES: [&str; 2] = ["meta", "storage"];
+
+/// Longest wait of a node for its turn to stop, as in `cairn-cluster restart`.
+const STOP_TIMEOUT: &str = "--timeout=2m";
+
+/// Annotation of the other pods with the access key of their root keys. A new value restarts the pods, and the same
 /// value does not.
 const ROOT_KEYS_ANNOTATION: &str = "cairn/root-access-key";
 
@@ -74,15 +81,76 @@ impl Kubernetes {
 
     /// Returns the Secret with the root keys, and its entries for the access key and the secret key.
     fn root_entries(&self) -> Result<(Rc<Secret>, [&str; 2])> {
-        let source = |variable, field| self.frontend.variable(variable, field);
-        let name = source(SECRET_KEY, "/valueFrom/secretKeyRef/name")?;
-        let entry = |variable| source(variable, "/valueFrom/secretKeyRef/key");
+        let (name, entries) = self.frontend.key_entries()?;
         let secret = match self.root_secret.get() {
             Some(secret) => Rc::clone(secret),
             None => self.secret(name)?,
         };
         let secret = Rc::clone(self.root_secret.get_or_init(|| secret));
-        Ok((secret, [entry(ACCESS_KEY)?, entry(SECRET_KEY)?]))
+        Ok((secret, entries))
+    }
+
+    /// Returns the secret key that the pods of a workload get at their next start. If they have a Secret of their own,
+    /// stores the storage keys in it first.
+    fn provide_keys(&self, workload: &Workload, pair: &RootPair) -> Result<String> {
+        let (name, entries) = workload.key_entries()?;
+        if name == self.frontend.key_entries()?.0 {
+            return Ok(pair.secret_key.expose().clone());
+        }
+        let pair = pair.for_storage();
+        store_pair(&*self.secret(name)?, entries, &pair)?;
+        Ok(pair.secret_key.expose().clone())
+    }
+
+    /// Restarts those pods of a `StatefulSet` that lack the new keys, each only when the cluster can spare it.
+    fn restart_nodes(&self, workload: &Workload, pair: &RootPair, waiter: &Waiter) -> Result<()> {
+        let secret_key = self.provide_keys(workload, pair)?;
+        let name = workload.text("/metadata/name");
+        for ordinal in 0..workload.number("/spec/replicas") {
+            let pod = format!("pod/{name}-{ordinal}");
+            let has_keys = || -> Result<bool> {
+                let printed = self.exec(&pod, &["printenv", SECRET_KEY])?;
+                Ok(printed.trim_end() == secret_key)
+            };
+            if waiter.until(has_keys)? {
+                continue;
+            }
+            report_line(&format!("restarting {pod}"));
+            self.stop(&pod).with_context(|| stopped_at(&pod))?;
+            waiter.until(|| {
+                ensure!(has_keys()?, "{pod} has not restarted yet");
+                self.require_rolled_out(workload)
+            })?;
+        }
+        waiter.until(|| self.require_rolled_out(workload))
+    }
+
+    /// Deletes the pod of a node. If the cluster cannot spare the node, returns it to work, and fails.
+    fn stop(&self, pod: &str) -> Result<()> {
+        let prepare = |option| self.exec(pod, &["cairn", "admin", "prepare-stop", option]);
+        if let Err(refusal) = prepare(STOP_TIMEOUT) {
+            let cancelled = prepare("--cancel");
+            cancelled.with_context(|| format!("{refusal:#}; cancel the stop"))?;
+            return Err(refusal);
+        }
+        program::run(&mut self.kubectl.command(&["delete", pod]), "").map(drop)
+    }
+
+    /// Runs a command in a pod, and returns its output if it succeeds.
+    fn exec(&self, pod: &str, command: &[&str]) -> Result<String> {
+        let mut kubectl = self.kubectl.command(&["exec", pod, "--"]);
+        program::run(kubectl.args(command), "").with_context(|| pod.to_owned())
+    }
+
+    /// Fails unless all pods of a workload are new and ready, and all nodes are up.
+    fn require_rolled_out(&self, workload: &Workload) -> Result<()> {
+        let reference = workload.reference();
+        let present: Workload = self.kubectl.get(&[&reference])?;
+        ensure!(
+            present.is_rolled_out(),
+            "not all pods of {reference} are new and ready"
+        );
+        require_up(&self.status()?, |_| true)
     }
 
     /// Returns the recipients in a line `SECRET ROLE WORKLOAD REPLICAS` of the variable `CERTIFICATES`, which the
@@ -164,28 +232,21 @@ impl Site for Kubernetes {
     }
 
     fn install_root_keys(&self, pair: &RootPair, waiter: &Waiter) -> Result<()> {
-        let (secret, [access_key, secret_key]) = self.root_entries()?;
-        let all_are_up = || require_up(&self.status()?, |_| true);
-        waiter.until(all_are_up)?;
-        secret.write(&[
-            (access_key, &pair.access_key),
-            (secret_key, pair.secret_key.expose()),
-        ])?;
+        let (secret, entries) = self.root_entries()?;
+        waiter.until(|| require_up(&self.status()?, |_| true))?;
+        store_pair(&secret, entries, pair)?;
         let annotations = json!({ROOT_KEYS_ANNOTATION: pair.access_key});
         let patch = json!({"spec": {"template": {"metadata": {"annotations": annotations}}}});
         let components = RESTART_ORDER.into_iter();
         for workload in components.flat_map(|component| self.of_component(component)) {
+            if NODES.contains(&workload.component()) {
+                self.restart_nodes(workload, pair, waiter)?;
+                continue;
+            }
             let reference = workload.reference();
             report_line(&format!("restarting {reference}"));
             let _: Workload = self.kubectl.patch(&reference, &patch)?;
-            waiter.until(|| {
-                let present: Workload = self.kubectl.get(&[&reference])?;
-                ensure!(
-                    present.is_rolled_out(),
-                    "not all pods of {reference} are new and ready"
-                );
-                all_are_up()
-            })?;
+            waiter.until(|| self.require_rolled_out(workload))?;
         }
         Ok(())
     }
@@ -222,9 +283,20 @@ impl Workload {
         value.with_context(|| format!("{} does not set {name} as the chart does", self.reference()))
     }
 
+    /// Returns the name of the Secret with the pods' keys, and its entries for the access key and the secret key.
+    fn key_entries(&self) -> Result<(&str, [&str; 2])> {
+        let name = self.variable(SECRET_KEY, "/valueFrom/secretKeyRef/name")?;
+        let entry = |variable| self.variable(variable, "/valueFrom/secretKeyRef/key");
+        Ok((name, [entry(ACCESS_KEY)?, entry(SECRET_KEY)?]))
+    }
+
+    fn number(&self, pointer: &str) -> u64 {
+        self.0.pointer(pointer).and_then(Value::as_u64).unwrap_or(0)
+    }
+
     /// Whether the number of pods is as specified, and all are ready and have the newest template.
     fn is_rolled_out(&self) -> bool {
-        let number = |pointer: &str| self.0.pointer(pointer).and_then(Value::as_u64).unwrap_or(0);
+        let number = |pointer: &str| self.number(pointer);
         let counts = [
             "/status/replicas",
             "/status/updatedReplicas",
@@ -235,4 +307,12 @@ impl Workload {
                 .into_iter()
                 .all(|count| number(count) == number("/spec/replicas"))
     }
+}
+
+/// Writes a pair to the entries for the access key and the secret key.
+fn store_pair(secret: &Secret, [access_key, secret_key]: [&str; 2], pair: &RootPair) -> Result<()> {
+    secret.write(&[
+        (access_key, &pair.access_key),
+        (secret_key, pair.secret_key.expose()),
+    ])
 }
