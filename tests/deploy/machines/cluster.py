@@ -436,9 +436,23 @@ class Cluster(MachineTest):
         for machine, size in zip(self.machines[3:], before, strict=True):
             self.assertGreaterEqual(used_bytes(machine), size + LARGE // 8, f"{machine.name} has no shard")
 
+    def test_11_with_only_storage_a_machine_has_no_keys_and_an_upgrade_takes_earlier_ones(self) -> None:
+        for number in (3, 4, 11, 12):
+            self.machines[number - 1].boot()
+        machine = self.machines[8]
+        secret = self.operate(". ~/my-cluster/root-keys.env; echo $CAIRN_ROOT_SECRET_KEY").strip()
+        has_no_keys = f"test ! -e /etc/cairn/cluster/master.key && ! grep -rq {secret} /etc/cairn"
+        machine.shell(has_no_keys)
+        self.assertIn("has no root keys", machine.attempt("cairn admin status").stderr)
+        self.assertIn(machine.name, self.operate(f"{ADMIN} log-level --process {machine.name}"))
+
+        self.operate(f"scp ~/my-cluster/{{master.key,root-keys.env}} {machine.name}:/etc/cairn/cluster")
+        self.assertIn(f"{machine.name}: has the master key", self.operate("cairn-cluster upgrade ~/my-cluster"))
+        machine.shell(has_no_keys)
+
     def test_12_purge_stops_the_roles_and_keeps_keys_and_data(self) -> None:
         machine = self.machines[9]
-        machine.shell("dpkg --purge cairn; test -f /etc/cairn/cluster/master.key")
+        machine.shell("dpkg --purge cairn; test -f /etc/cairn/cluster/root-keys.env")
         self.assertEqual(machine.attempt("systemctl is-active cairn-storage").stdout, "inactive\n")
         self.assertEqual(machine.shell("find /etc/systemd -name 'cairn*'"), "")
         self.assertGreater(len(list(machine.disks[0].iterdir())), 1)

@@ -1,6 +1,8 @@
 """Checks the choices of `cairn-cluster recover`, which need no machines."""
 
+import json
 import subprocess
+import tempfile
 import unittest
 from pathlib import Path
 
@@ -24,7 +26,13 @@ class Ways(unittest.TestCase):
             "unreadable none none running majority some": "ending",
             "unreadable none from running majority some": "backup",
             "down none from stopped majority some": "start",
-            "down none none running majority some": "compare",
+            "down none none running majority some": "report",
+            "down none from running majority none": "report",
+            "down none point running majority some": "backup",
+            "down none none running minority some": "compare",
+            "empty none none running majority some": "compare",
+            "empty none none stopped majority some": "compare",
+            "empty restored none running majority some": "resume",
             "down none from stopped minority some": "compare",
             "down none none stopped minority none": "backup",
             "down none none stopped majority none": "backup",
@@ -33,7 +41,7 @@ class Ways(unittest.TestCase):
             "works begun none running majority some": "ending",
             "down ready point stopped minority none": "start",
             "works ready point running majority some": "ending",
-            "down ready none running majority some": "compare",
+            "down ready none running majority some": "report",
         }.items():
             self.assertEqual(call("choose_way", *facts.split()), way, facts)
 
@@ -48,11 +56,92 @@ class Ways(unittest.TestCase):
                 metas=(a b) pauses=0
                 machines_with() {{ echo a; }}
                 sleep() {{ pauses=$((pauses + 1)) SECONDS=$((SECONDS + 1)); }}
-                read_status() {{ if {works}; then echo '{{}}'; fi; }}
+                read_status() {{ if {works}; then echo '{{}}'; else return 1; fi; }}
                 judge_cluster >/dev/null
                 echo "$cluster $contact"
             """
             self.assertEqual(call("eval", script), judgment, works)
+
+    def test_state_of_the_cluster_follows_exit_code_and_json(self) -> None:
+        def status(*kinds: str, disks: int = 1) -> str:
+            return json.dumps({"disks": [{}] * disks, "findings": [{"kind": kind} for kind in kinds]}, indent=2)
+
+        for output, code, state in (
+            (status(), 0, "works"),
+            (status("disk-missing"), 2, "works"),
+            (status("unreadable-blobs"), 2, "unreadable"),
+            (status("no-leader", disks=0), 2, "down"),
+            (status(disks=0), 2, "empty"),
+            (status("restoring", disks=0), 2, "works"),
+            ('{"error": "SignatureDoesNotMatch"}', 1, "down"),
+            ("", 2, "down"),
+            ("", 255, "down"),
+        ):
+            script = f"""
+                . {WAYS.with_name("recover.sh")}
+                data_state() {{ echo some; }}
+                on() {{ echo '{output}'; return {code}; }}
+                cluster_state a
+            """
+            self.assertEqual(call("eval", script), state, output)
+
+    def recover(self, *replicas: str) -> subprocess.CompletedProcess:
+        """Runs `recover --yes` for machines that return no status. Each call that may change a machine is printed."""
+        descriptions = {
+            "intact": "has_metadata yes\nmembers m0 m1 m2",
+            "stopped": "has_metadata yes\nmembers m0 m1 m2\nhas_stopped_role yes",
+            "damaged": "has_metadata yes\nmembers m0 m1 m2\nis_damaged yes",
+            "unregistered": "has_metadata yes",
+        }
+        directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (directory / "id").write_text("7d")
+        (directory / "members").touch()
+        for number, replica in enumerate(replicas):
+            if replica != "deleted":
+                (directory / f"meta/m{number}").mkdir(parents=True)
+            if replica != "unreachable":
+                (directory / f"m{number}").write_text(
+                    f"has_data yes\nruns_meta yes\n{descriptions.get(replica, 'x')}\n"
+                )
+        script = f"""
+            shopt -s nullglob
+            for part in machines checks directory recover; do . {WAYS.parent}/$part.sh; done
+            leader_wait_seconds=0
+            on() {{
+                [ -f {directory}/$1 ] || return 255
+                case $2 in
+                describe) printf 'id 7d\\nenabled_roles meta storage\\ntime_ms 1\\n' ;;
+                describe_store) cat {directory}/$1 ;;
+                status) return 1 ;;
+                explain_outage) echo the cause ;;
+                start_enabled_roles) ;;
+                *) echo "changed by $2" ;;
+                esac
+            }}
+            fail() {{ exit 1; }}
+            recover {directory} --yes
+        """
+        command = ["bash", "-euo", "pipefail", "-c", f". {WAYS}; {script}"]
+        return subprocess.run(command, capture_output=True, text=True, check=False)
+
+    def test_nothing_is_rebuilt_while_most_replicas_may_be_intact(self) -> None:
+        for replicas in (
+            "intact intact intact",
+            "stopped stopped stopped",
+            "intact intact wiped",
+            "intact unreachable unreachable",
+            "intact unreachable damaged",
+            "intact intact deleted",
+            "unregistered unregistered unregistered",
+        ):
+            result = self.recover(*replicas.split())
+            self.assertEqual(result.returncode, 2, (replicas, result.stderr))
+            self.assertIn("m0:\n  the cause", result.stdout, replicas)
+            self.assertNotIn("changed by", result.stdout, replicas)
+
+    def test_proven_loss_of_most_replicas_leads_to_their_comparison(self) -> None:
+        for lost in ("wiped", "damaged", "unregistered", "deleted"):
+            self.assertIn("changed by stop_enabled_roles", self.recover("intact", lost, lost).stdout, lost)
 
     def test_last_question_shows_its_list_once_and_keeps_errors(self) -> None:
         listed = "If this is the real store, it will:\n  send alerts\nAny other copy that uses /backup stops."

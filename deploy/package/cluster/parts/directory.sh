@@ -1,8 +1,8 @@
 # The cluster's directory on the operator's computer: its keys, and the archives for the machines.
 # shellcheck shell=bash
 
-# Files of the directory that each machine gets. The optional ones have settings: a machine that
-# joins a cluster from before a setting must behave like the others.
+# Files of the directory that the machines get; one with only a storage node gets no working keys. The optional ones have
+# settings: a machine that joins a cluster from before a setting must behave like the others.
 required_files=(id members root-keys.env master.key)
 optional_files=(metrics.token region abort-uploads-after list-usable-buckets storage-nodes)
 
@@ -56,6 +56,15 @@ all_roles_of() {
     done
 }
 
+# Prints the keys that a machine with only a storage node gets in place of the root keys of a directory. They open only
+# the console ports of storage nodes.
+storage_keys() (
+    # shellcheck source=/dev/null
+    . "$1/root-keys.env"
+    secret=$(printf cairn-storage:%s "$CAIRN_ROOT_SECRET_KEY" | sha256sum)
+    printf 'CAIRN_ROOT_ACCESS_KEY=cairn-storage\nCAIRN_ROOT_SECRET_KEY=%s\n' "${secret%% *}"
+)
+
 pack() {
     [ $# -ge 2 ] || wrong_usage
     local directory=$1 machine=$2 role file
@@ -77,6 +86,10 @@ pack() {
         cp -RL "$directory/$role/$machine" "$scratch/$role"
     done
     for file in "${required_files[@]}"; do cp "$directory/$file" "$scratch"; done
+    if [[ ! -d $scratch/meta && ! -d $scratch/gateway ]]; then
+        rm "$scratch/master.key"
+        storage_keys "$directory" >"$scratch/root-keys.env"
+    fi
     for file in "${optional_files[@]}"; do
         [ ! -f "$directory/$file" ] || cp "$directory/$file" "$scratch"
     done

@@ -57,6 +57,10 @@ install_keys() {
     getent passwd cairn >/dev/null || useradd --system --user-group --home-dir /var/lib/cairn --shell /bin/false cairn
     install -d "$(dirname "$settings")"
     install -d -m 750 -g cairn "$settings"
+    # A machine that has had only a storage node needs the root keys for its new role.
+    if [ -f "$scratch/master.key" ] && grep -qsx CAIRN_ROOT_ACCESS_KEY=cairn-storage "$settings/root-keys.env"; then
+        put 640 "$scratch/root-keys.env" "$settings/root-keys.env"
+    fi
     for file in id name root-keys.env master.key metrics.token; do
         [ -f "$scratch/$file" ] || continue
         if [ ! -e "$settings/$file" ]; then

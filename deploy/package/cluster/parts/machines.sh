@@ -25,7 +25,17 @@ on() {
     local machine=$1 word words=()
     shift
     for word in "$(<"$parts/remote.sh")" cairn-cluster "$@"; do words+=("'${word//\'/\'\\\'\'}'"); done
-    ssh -T -o ConnectTimeout=10 -o ServerAliveInterval=15 "root@$machine" bash -c "${words[@]}"
+    ssh -T -o ConnectTimeout=10 -o ServerAliveInterval=15 "root@$machine" bash -c "${words[@]}" 8<&-
+}
+
+# Waits until no rotation and no other command changes the machines of a directory, and keeps them out until the script
+# ends. A file system without locks is no obstacle. `on` closes the descriptor, because SSH may outlive the script.
+lock_directory() {
+    exec 8<"$1"
+    flock --nonblock --conflict-exit-code 75 8 2>/dev/null || [ $? -ne 75 ] || {
+        echo "Waiting for a rotation or another command that is running in $1."
+        flock 8
+    }
 }
 
 now_ms() {

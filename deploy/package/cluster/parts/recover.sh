@@ -13,7 +13,7 @@ leader_wait_seconds=90
 
 recover() {
     [[ $# -ge 1 && $1 != -* ]] || wrong_usage
-    local directory=$1 from='' point='' secret_file='' bucket=() flags=() machines=() metas=() problems=()
+    local directory=$1 from='' point='' secret_file='' ca='' bucket=() flags=() machines=() metas=() problems=()
     local stage=none source='' target='' until='' number=- typed=- way='' ending=null code=0
     local cluster='' contact=''
     local -A facts=()
@@ -32,6 +32,7 @@ recover() {
     way=$(choose_way "$cluster" "$stage" "$(backup_wish)" "$(roles_state)" "$(metadata_state)" "$(data_state)")
     if [ "$way" = ending ]; then check_plan_is_done; fi
     if [ "$way" = start ]; then start_stopped_roles; fi
+    if [ "$way" = report ]; then report_cause; fi
     if [ "$way" = compare ]; then compare_sources; fi
     case $way in
     backup) propose_backup ;;
@@ -48,13 +49,14 @@ read_recover_arguments() {
     while [ $# -gt 0 ]; do
         case $1 in
         --dry-run | --yes | --real | --json | --list | --keep-disks) flags+=("$1") ;;
-        --from | --point | --endpoint | --region | --access-key | --secret-key-file)
+        --from | --point | --endpoint | --region | --access-key | --secret-key-file | --ca-file)
             [[ -n ${2:-} && $2 != *[\"\\[:cntrl:]]* ]] || fail "$1 needs a value, without quotes or backslashes"
             name=${1#--}
             case $1 in
             --from) from=$2 ;;
             --point) point=$2 ;;
             --secret-key-file) secret_file=$2 ;;
+            --ca-file) ca=$(read_certificates "$2") ;;
             *) bucket+=("${name/-/_}=$2") ;;
             esac
             shift
@@ -65,8 +67,17 @@ read_recover_arguments() {
     done
     [[ -z $from || $from == /* || $from == s3://* ]] || fail "--from needs an absolute path on the machines, or s3://…"
     [[ $point != *' '* ]] || fail "--point needs a number or a time from --list, or latest"
-    [[ ${#bucket[@]} -eq 0 && -z $secret_file ]] || [[ $from == s3://* && -r $secret_file ]] ||
+    [[ ${#bucket[@]} -eq 0 && -z $secret_file$ca ]] || [[ $from == s3://* && -r $secret_file ]] ||
         fail "a bucket needs --from s3://BUCKET/PREFIX, --endpoint, --access-key and a readable --secret-key-file"
+}
+
+# Prints the certificates in a file, without any key that it may have too. They travel in an argument, which limits them.
+read_certificates() {
+    local certificates
+    certificates=$(head -c 1M -- "$1" | sed -n '/^-----BEGIN CERTIFICATE-----/,/^-----END CERTIFICATE-----/p') || true
+    [[ -n $certificates && ${#certificates} -le 65536 ]] ||
+        fail "--ca-file needs a readable file with PEM certificates of at most 64 KiB"
+    echo "$certificates"
 }
 
 has_flag() {
@@ -87,15 +98,18 @@ finish() {
 survey_store() {
     local machine key value output
     check_directory "$directory"
+    machines=() metas=() problems=() facts=()
     for machine in $(machines_of "$directory"); do
         if ! learn_about "$machine"; then
+            facts[$machine is_unreachable]=yes
             problem "$machine: cannot log in with 'ssh root@$machine'. If the machine is gone for good, set up another" \
                 "of that name with 'up --no-start', or delete $directory/*/$machine. It must never start again"
         elif [ "${facts[$machine id]:-}" != "$(<"$directory/id")" ]; then
             problem "$machine: it is not in this cluster. Add it with 'up --no-start', or delete $directory/*/$machine"
-        elif [ -n "${facts[$machine enabled_roles]}" ]; then
+        else
             output=$(on "$machine" describe_store </dev/null)
             while read -r key value; do facts["$machine $key"]=$value; done <<<"$output"
+            [ -n "${facts[$machine enabled_roles]}" ] || continue
             machines+=("$machine")
             if is_among meta "${facts[$machine enabled_roles]}"; then metas+=("$machine"); fi
         fi
@@ -146,31 +160,49 @@ roles_state() {
     if [ -n "$(machines_with has_stopped_role)" ]; then echo stopped; else echo running; fi
 }
 
+# Prints majority if most metadata nodes may have an intact replica, and otherwise minority. A replica counts as lost only
+# with a proof: its files are gone, its node has recorded damage, it has never been part of the cluster that the others
+# remember, or the operator has deleted its machine from the directory.
 metadata_state() {
-    local all=("$directory"/meta/*)
-    if [ $((2 * $(machines_with has_metadata | wc -l))) -gt ${#all[@]} ]; then echo majority; else echo minority; fi
+    local machine remembered='' members intact=0
+    for machine in "${metas[@]}"; do remembered=${facts[$machine members]:-$remembered}; done
+    members=("$directory"/meta/*)
+    [ -z "$remembered" ] || read -ra members <<<"$remembered"
+    for machine in "${members[@]##*/}"; do
+        if [ -n "${facts[$machine is_unreachable]:-}" ] ||
+            [[ -n ${facts[$machine has_metadata]:-} && -z ${facts[$machine is_damaged]:-} &&
+                (-n ${facts[$machine members]:-} || -z $remembered) ]]; then
+            intact=$((intact + 1))
+        fi
+    done
+    if ((2 * intact > ${#members[@]})); then echo majority; else echo minority; fi
 }
 
 data_state() {
     if [ -n "$(machines_with has_data)" ]; then echo some; else echo none; fi
 }
 
+# Prints the status as JSON without spaces. Fails if the machine has returned none; exit code 2 stands for problems.
 read_status() {
-    on "$1" status </dev/null 2>/dev/null || true
+    local status
+    status=$(on "$1" status </dev/null 2>/dev/null) || [ $? -eq 2 ] || return 1
+    [[ $status == '{'* ]] && tr -d ' \n' <<<"$status"
 }
 
 # Sets `cluster` to the state that the first metadata node with a leader reports, and `contact` to that node. Fails if
-# the cluster is down for all of them.
+# the cluster is down or empty for all of them.
 ask_metadata_nodes() {
+    local worst=down
     for contact in "${metas[@]}"; do
         cluster=$(cluster_state "$contact")
-        [ "$cluster" = down ] || return 0
+        [[ $cluster == down || $cluster == empty ]] || return 0
+        [ "$cluster" = down ] || worst=empty
     done
-    contact=${metas[0]}
+    cluster=$worst contact=${metas[0]}
     return 1
 }
 
-# Repeats `ask_metadata_nodes` for long enough to outlast an election or a start.
+# Repeats `ask_metadata_nodes` for long enough to outlast an election, a start, and the first registration of a disk.
 wait_for_leaders() {
     local deadline=$((SECONDS + leader_wait_seconds))
     until ask_metadata_nodes; do
@@ -179,39 +211,55 @@ wait_for_leaders() {
     done
 }
 
-# Sets `cluster` and `contact`. A passing failure must not count as down, because that leads to a rebuild.
+# Sets `cluster` and `contact`. A passing failure does not count as down.
 judge_cluster() {
     if ask_metadata_nodes || [ -z "$(machines_with runs_meta)" ]; then return 0; fi
     echo "No metadata node reports a working cluster. Waiting for up to $leader_wait_seconds seconds."
     wait_for_leaders || true
 }
 
-# Prints the state of the cluster according to one machine.
+# Prints the state of the cluster according to one machine. `down` has many causes, and proves no loss.
 cluster_state() {
     local status
-    status=$(read_status "$1")
-    if [[ $status != '{'* || $status == *'"kind": "no-leader"'* ]]; then
+    if ! status=$(read_status "$1") || [[ $status == *'"kind":"no-leader"'* ]]; then
         echo down
-    elif [[ $status == *'"disks": []'* && $status != *'"kind": "restoring"'* && $(data_state) == some ]]; then
+    elif [[ $status == *'"disks":[]'* && $status != *'"kind":"restoring"'* && $(data_state) == some ]]; then
         # Metadata nodes that have lost their files have created a new cluster.
-        echo down
-    elif [[ $status == *'"kind": "unreadable-blobs"'* ]]; then
+        echo empty
+    elif [[ $status == *'"kind":"unreadable-blobs"'* ]]; then
         echo unreadable
     else
         echo works
     fi
 }
 
+# Shows what keeps a cluster with intact metadata from working, and ends the script.
+report_cause() {
+    local machine other peers
+    echo "The cluster does not work, but no loss of its metadata is proven: most copies are intact, or out of reach."
+    [ ${#problems[@]} -eq 0 ] || printf -- '- %s\n' "${problems[@]}"
+    for machine in "${metas[@]}"; do
+        peers=()
+        for other in "${metas[@]}"; do
+            [ "$other" = "$machine" ] || peers+=("$other:$(ports_of meta)")
+        done
+        echo "$machine:"
+        on "$machine" explain_outage "$machine" "${peers[@]}" </dev/null 2>&1 | sed 's/^/  /' || true
+    done
+    echo 'Nothing was rebuilt. Remove the cause, and repeat the command.'
+    finish 2
+}
+
 # Prints the backups, and on standard error their servers.
 list_backups() {
-    on "${metas[0]}" list_backups "$from" "${bucket[@]}" <"${secret_file:-/dev/null}"
+    on "${metas[0]}" list_backups "$from" "$ca" "${bucket[@]}" <"${secret_file:-/dev/null}"
 }
 
 # Stops the cluster, and sets `way` to metadata, with its `source`, `target` and `until`, or else to backup.
 compare_sources() {
     local machine from_disks output sources='' state
     stop_at_problems
-    propose "The cluster has no working majority of metadata nodes." \
+    propose "Most metadata nodes have lost their files, or these are damaged." \
         "Stop it, and compare the copies of its metadata with their backups. The next step needs another yes." ''
     offer_disks
     facts[source is_compared]=yes
@@ -338,16 +386,19 @@ start_cluster() {
     on_all start_enabled_roles meta storage gateway
     wait_for_leaders || return 1
     deadline=$((SECONDS + leader_wait_seconds))
-    while grep -qE '"kind": "(not-voter|(meta|storage)-node-unreachable)"' <<<"$(read_status "$contact")"; do
+    while grep -qE '"kind":"(not-voter|(meta|storage)-node-unreachable)"' <<<"$(read_status "$contact")"; do
         [ "$SECONDS" -lt "$deadline" ] || break
         sleep 1
     done
 }
 
-# Sets `way` to ending if a start is all that the cluster needs, and otherwise to compare.
+# Sets `way` to ending if a start is all that the cluster needs. Otherwise the start may have revealed damage.
 start_stopped_roles() {
     propose "Roles are stopped on $(machines_with has_stopped_role | xargs)." "Start them." ''
-    if start_cluster; then way=ending; else way=compare; fi
+    way=ending
+    if start_cluster; then return 0; fi
+    survey_store
+    way=$(choose_way "$cluster" none none running "$(metadata_state)" some)
 }
 
 carry_out_plan() {
@@ -365,9 +416,9 @@ restore_everything() {
     on_all set_aside metadata data
     record_stage restored
     for machine in "${metas[@]}"; do
-        [ -z "$secret_file" ] || on "$machine" name_bucket "destination=$from" "${bucket[@]}" <"$secret_file"
+        [ -z "$secret_file" ] || on "$machine" name_bucket "$ca" "destination=$from" "${bucket[@]}" <"$secret_file"
     done
-    on "$target" restore_point "$from" "$number" </dev/null ||
+    on "$target" restore_point "$from" "$number" "$ca" </dev/null ||
         fail "the backup is not restored. Remove the cause, and repeat the command"
 }
 

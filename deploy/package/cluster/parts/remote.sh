@@ -1,5 +1,6 @@
 # Functions that run as root on a machine. `on` in machines.sh sends this file with each call, so they work before Cairn
 # is installed, and must work with every release of it. The arguments are the name of a function and its arguments.
+# `cairn admin rotate` runs `restart_roles` from the installed copy.
 # shellcheck shell=bash
 set -euo pipefail
 shopt -s inherit_errexit nullglob
@@ -9,6 +10,7 @@ settings=/etc/cairn/cluster
 disks=/mnt/cairn
 state=/run/cairn-cluster
 wait_seconds=300
+storage_access_key=CAIRN_ROOT_ACCESS_KEY=cairn-storage
 
 fail() {
     echo "cairn-cluster: $*" >&2
@@ -45,6 +47,9 @@ describe() {
     if [ -f "$settings/id" ]; then echo "id $(<"$settings/id")"; fi
     if [ -f "$settings/name" ]; then echo "name $(<"$settings/name")"; fi
     if grep -qs '^tls_certificate_file' "$settings/gateway.toml"; then echo 'scheme https'; fi
+    if [ -e "$settings/master.key" ] || ! grep -qsxF "$storage_access_key" "$settings/root-keys.env"; then
+        echo 'has_cluster_keys yes'
+    fi
     echo "roles $(configured_roles | xargs)"
     echo "enabled_roles $(enabled_roles | xargs)"
     echo "time_ms $(date +%s%3N)"
@@ -257,11 +262,15 @@ prepare_stop() (
     cairn admin prepare-stop --config "$settings/$1.toml" "${@:2}"
 )
 
-# Restarts the roles, unless the cluster cannot spare them. The argument is the id of the rolling restart.
+# Restarts the roles, unless the cluster cannot spare them. The argument is the id of the rolling restart. Standard input
+# is empty, or has the next content of root-keys.env.
 restart_roles() {
-    local role other output roles prepared=()
+    local role other output roles keys prepared=()
+    keys=$(cat)
     begin_change
     mapfile -t roles < <(enabled_roles)
+    [[ $keys != *"$storage_access_key"* || ${roles[*]} == storage ]] ||
+        fail "the cluster's directory lists only a storage node for this machine, but it runs: ${roles[*]}"
     # The services prepare their stop too, but go on after a refusal. A gateway is never refused.
     for role in storage meta; do
         [[ " ${roles[*]} " == *" $role "* ]] || continue
@@ -273,9 +282,26 @@ restart_roles() {
     done
     echo "$1" >"$state/restarting"
     systemctl daemon-reload
+    [ -z "$keys" ] || replace_keys "$keys" "${roles[@]/#/cairn-}"
     systemctl restart "${roles[@]/#/cairn-}"
     # The file keeps its time, which is before the start of the roles.
     mv "$state/restarting" "$state/restarted"
+}
+
+# Stops units, which needs the old keys, and installs new ones: replace_keys KEYS UNIT... A machine that gets the storage
+# keys loses the master key too.
+replace_keys() {
+    local file=$settings/root-keys.env
+    install -m 640 -g cairn /dev/null "$file.new"
+    echo "$1" >"$file.new"
+    sync "$file.new"
+    systemctl stop "${@:2}"
+    mv "$file.new" "$file"
+    if [[ $1 == *"$storage_access_key"* ]]; then
+        sed -i '/^master_key_file *=/d' "$settings/storage.toml"
+        rm -f "$settings"/master.key{,.new}
+    fi
+    sync "$settings"
 }
 
 # --- recovery -------------------------------------------------------------------------------------------------
@@ -304,14 +330,18 @@ own_meta_settings() {
 
 # Prints facts about the store on this machine, as `describe` does.
 describe_store() {
-    local role
+    local role metadata
     echo "has_data $([ -z "$(labelled_disks)" ] || echo yes)"
     for role in $(enabled_roles); do
         systemctl --quiet is-active "cairn-$role" || echo 'has_stopped_role yes'
     done
     [ -f "$settings/meta.toml" ] || return 0
-    if [ -d "$(paths_in meta directory)/db" ] || [ -d "$(paths_in meta directory)/salvage" ]; then
-        echo 'has_metadata yes'
+    metadata=$(paths_in meta directory)
+    if [ -d "$metadata/db" ] || [ -d "$metadata/salvage" ]; then echo 'has_metadata yes'; fi
+    if [ -e "$metadata/DAMAGED" ] || [ -d "$metadata/salvage" ]; then echo 'is_damaged yes'; fi
+    # A node writes this file once it is part of a working cluster. Its list `members` has entries NAME=ADDRESS.
+    if [ -s "$metadata/db/members" ]; then
+        echo "members $(tr -d ' \n' <"$metadata/db/members" | grep -o '"members":[^]]*' | grep -o '[^"]*=' | tr -d = | xargs)"
     fi
     if grep -q '^\[backup\]' <<<"$(own_meta_settings)"; then echo 'names_backup yes'; fi
     case $(systemctl is-active cairn-meta || true) in
@@ -332,30 +362,60 @@ status() {
     cairn admin status --json
 }
 
-# Lists the backups at a place, by default that of the settings. The other arguments are settings of a bucket, as in
-# endpoint=URL, whose secret key is then on standard input.
+# Prints what this machine's metadata node shows about an outage. The arguments are those of `check_peers`.
+explain_outage() {
+    local role
+    for role in $(enabled_roles); do
+        systemctl --quiet is-active "cairn-$role" || echo "cairn-$role does not run"
+    done
+    if command -v openssl >/dev/null && ! openssl x509 -checkend 0 -in "$settings/meta/tls.crt" &>/dev/null; then
+        echo "its certificate has expired, or cannot be read: run 'cairn admin rotate certificates'"
+    fi
+    check_peers "$@" | cut -d ' ' -f 2-
+    cairn admin status 2>&1 || true
+    echo 'The log of cairn-meta ends with:'
+    journalctl --unit cairn-meta --lines 5 --output cat --no-pager
+}
+
+# Sets `ca_file` to a new file that the user `cairn` can read, with the certificates in the argument; without any, to ''.
+# That file and `secret` are deleted at the end.
+receive_ca() {
+    ca_file='' secret=''
+    trap 'rm -f "$ca_file" "$secret"' EXIT
+    [ -n "$1" ] || return 0
+    ca_file=$(as_cairn mktemp)
+    as_cairn tee "$ca_file" >/dev/null <<<"$1"
+}
+
+# Lists the backups at a place, by default that of the settings. The second argument may have the certificates of its CA.
+# The other arguments are settings of a bucket, as in endpoint=URL, whose secret key is then on standard input.
 list_backups() {
     local from=$1 setting name
-    shift
+    receive_ca "$2"
+    shift 2
     for setting; do
         name=${setting%%=*}
         export "CAIRN_BACKUP_${name^^}=${setting#*=}"
     done
     if [ $# -gt 0 ]; then
         secret=$(as_cairn mktemp)
-        trap 'rm -f "$secret"' EXIT
         as_cairn tee "$secret" >/dev/null
         export CAIRN_BACKUP_SECRET_KEY_FILE=$secret
     fi
-    as_cairn cairn restore --config "$settings/meta.toml" ${from:+--from "$from"} --list
+    as_cairn cairn restore --config "$settings/meta.toml" ${from:+--from "$from"} ${ca_file:+--ca-file "$ca_file"} --list
 }
 
 # Writes settings of a bucket into the file of the metadata node, because any of them may have to read the backup. The
-# secret key is on standard input.
+# secret key is on standard input. The first argument may have the certificates of the server's CA.
 name_bucket() {
-    local setting
+    local setting certificates=$1
+    shift
     begin_change
     umask 077
+    if [ -n "$certificates" ]; then
+        install -m 640 -g cairn /dev/stdin "$settings/backup-ca.crt" <<<"$certificates"
+        set -- "$@" "ca_file=$settings/backup-ca.crt"
+    fi
     cat >"$settings/backup.secret"
     {
         own_meta_settings
@@ -414,11 +474,14 @@ restore_metadata() {
     as_cairn cairn admin restore-metadata --config "$settings/meta.toml" "$@"
 }
 
-# Restores the metadata of a backup. The arguments are its place, which may be empty, and its number.
+# Restores the metadata of a backup. The arguments are its place, its number, and the certificates of its CA. Only the
+# number must not be empty.
 restore_point() {
     local output
     begin_change
-    output=$(as_cairn cairn restore --config "$settings/meta.toml" ${1:+--from "$1"} --point "$2")
+    receive_ca "$3"
+    output=$(as_cairn cairn restore --config "$settings/meta.toml" ${1:+--from "$1"} ${ca_file:+--ca-file "$ca_file"} \
+        --point "$2")
     sed -n '/^Now start/q; p' <<<"$output"
 }
 

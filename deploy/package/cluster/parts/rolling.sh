@@ -16,7 +16,7 @@ restart() {
         if on "$machine" has_restarted "$id" </dev/null; then
             echo "$machine: restarted already"
         else
-            restart_machine "$machine" "$id"
+            restart_machine "$machine" "$id" </dev/null
         fi
     done
     rm "$directory/restarting"
@@ -27,7 +27,7 @@ restart() {
 # one. The installation comes first, so that it also reaches a role that cannot start with the present release.
 upgrade() {
     [[ $# -eq 1 || $# -eq 2 ]] || wrong_usage
-    local directory=$1 package=${2:-} machine machines=() problems=()
+    local directory=$1 package=${2:-} machine keys machines=() problems=()
     local -A facts=()
     check_package_argument "$package"
     survey_machines
@@ -38,19 +38,30 @@ upgrade() {
     for machine in "${machines[@]}"; do send_package "$machine"; done
     await_all_machines
     for machine in "${machines[@]}"; do
-        if on "$machine" runs_installed_release </dev/null; then
+        if has_needless_keys "$machine"; then
+            keys=$(storage_keys "$directory")
+            restart_machine "$machine" upgrade <<<"$keys"
+            echo "$machine: has the master key and the root keys no longer"
+        elif on "$machine" runs_installed_release </dev/null; then
             echo "$machine: runs this release already"
         else
-            restart_machine "$machine" upgrade
+            restart_machine "$machine" upgrade </dev/null
         fi
     done
     echo "All machines run the release of the package."
+}
+
+# Succeeds if a machine with only a storage node has the master key or the root keys.
+has_needless_keys() {
+    [[ $(roles_of "$directory" "$1") == storage && ${facts[$1 enabled_roles]} == storage &&
+        -n ${facts[$1 has_cluster_keys]:-} ]]
 }
 
 # Fills the caller's `machines` with those of its `directory` that run a role of the cluster, and its `facts`.
 survey_machines() {
     local machine
     check_directory "$directory"
+    lock_directory "$directory"
     for machine in $(machines_of "$directory"); do
         if ! learn_about "$machine"; then
             problem_of_login "$directory" "$machine"
@@ -76,11 +87,12 @@ await_machine() {
         fail "stopped, because $1 or the cluster is not ready. Remove the cause, and repeat the command to go on"
 }
 
-# Restarts a machine, and waits until the cluster has it back. The second argument is the id of the restart.
+# Restarts a machine, and waits until the cluster has it back. The second argument is the id of the restart. Standard
+# input may have new keys for it.
 restart_machine() {
     local other
     echo "$1: restarting"
-    on "$1" restart_roles "$2" </dev/null ||
+    on "$1" restart_roles "$2" ||
         fail "stopped at $1, before any other machine. Remove the cause, and repeat the command to go on"
     await_machine "$1"
     [ "${facts[$1 enabled_roles]}" = storage ] || return 0

@@ -16,6 +16,7 @@ up() {
     local -A roles=() new_roles=() zones=() facts=()
     shift
     read_up_arguments "$@"
+    [ ! -d "$directory" ] || lock_directory "$directory"
     plan_roles
     echo "Checking the machines."
     check_everything
@@ -269,7 +270,7 @@ finish_new_cluster() {
 }
 
 print_summary() {
-    local machine gateways=() metas=("$directory"/meta/*) scheme
+    local machine gateways=() metas=("$directory"/meta/*) scheme console
     for machine in "${reachable[@]}"; do
         if is_among gateway "${roles[$machine]}"; then gateways+=("$machine"); fi
     done
@@ -277,11 +278,15 @@ print_summary() {
     mapfile -t gateways < <(printf '%s\n' "${gateways[@]}" | sort -V)
     learn_about "${gateways[0]}" || fail "cannot log in with 'ssh root@${gateways[0]}'"
     scheme=${facts[${gateways[0]} scheme]:-http}
+    console=https://${gateways[0]}:9001
+    # A gateway gives other machines no pages over plain HTTP.
+    [ "$scheme" = https ] ||
+        console="http://127.0.0.1:9001, after: ssh -N -L 9000:127.0.0.1:9000 -L 9001:127.0.0.1:9001 root@${gateways[0]}"
     cat <<TEXT
 
 The cluster has ${#machines[@]} machines.
   S3:       $scheme://${gateways[0]}:9000${gateways[1]:+, and the same on ${gateways[*]:1}}
-  Console:  $scheme://${gateways[0]}:9001
+  Console:  $console
   Keys:     $directory/root-keys.env
   Status:   cairn admin --cluster $(printf %q "$directory") status
 Back up $directory, and keep it secret: without its master.key, no backup can be restored.

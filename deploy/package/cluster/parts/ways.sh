@@ -1,24 +1,26 @@
 # The choices of `recover`. These functions depend only on their arguments and their input.
 # shellcheck shell=bash
 
-# Prints the way that loses least: ending, start, resume, compare or backup. The arguments are:
+# Prints the way that loses least: ending, start, report, resume, compare or backup. The arguments are:
 #
-# 1. the cluster: works, unreadable (it works, but lacks disks for some objects), or down
+# 1. the cluster: works, unreadable (it works, but lacks disks for some objects), empty (new, beside disks with data),
+#    or down (no status, or no leader)
 # 2. the stage of an earlier recovery: none, begun, restored, or ready (only the start was left)
 # 3. the operator's wish for a backup: none, from, or point
 # 4. the enabled roles: running, or stopped if any is
-# 5. the metadata nodes that have files: majority or minority
+# 5. the metadata nodes that may have an intact replica: majority or minority
 # 6. the disks that have data: some or none
 choose_way() {
     local cluster=$1 stage=$2 wish=$3 roles=$4 metadata=$5 data=$6
     case $cluster,$stage,$wish,$roles,$metadata,$data in
     *,ready,*,stopped,*,*) echo start ;;
-    down,begun,* | down,restored,*) echo resume ;;
+    down,begun,* | down,restored,* | empty,begun,* | empty,restored,*) echo resume ;;
     works,ready,* | unreadable,ready,*) echo ending ;;
     *,point,* | unreadable,*,from,*) echo backup ;;
     works,* | unreadable,*) echo ending ;;
+    down,*,running,majority,*) echo report ;;
     *,none) echo backup ;;
-    *,stopped,majority,*) echo start ;;
+    down,*,stopped,majority,*) echo start ;;
     *) echo compare ;;
     esac
 }
