@@ -11,6 +11,7 @@
 # META_WORKLOAD, META_CLAIMS           StatefulSet of the metadata nodes, and the names of its claims
 # ACCESS_KEY_ENTRY, SECRET_KEY_ENTRY   entries of the root keys
 # EXISTING_ROOT_SECRET                 Secret that must not contain one of WELL_KNOWN_KEYS, if set
+# STORAGE_SECRET                       Secret for the keys of the storage pods, if set
 # CLUSTER_NAME                         name for a new CA, if the CA is to be generated
 # CANNOT_REMOVE, CANNOT_SHRINK         reasons for the refusals
 #
@@ -123,6 +124,26 @@ generate_root_keys() {
     random_hex 20 >"$1/$SECRET_KEY_ENTRY"
 }
 
+# Derives the keys of the storage pods from the root keys. While those do not exist, the pods get random ones, with which
+# only `cairn admin activity` and `log-level` miss them.
+provide_storage_keys() {
+    local files=$scratch/$STORAGE_SECRET root
+    root=$(random_hex 20)
+    if get "$secrets/${ROOT_SECRET:-$EXISTING_ROOT_SECRET}"; then
+        root=$(entry "$SECRET_KEY_ENTRY")
+    elif get "$secrets/$STORAGE_SECRET"; then
+        return
+    fi
+    mkdir "$files"
+    printf cairn-storage >"$files/access-key"
+    printf cairn-storage:%s "$root" | sha256sum | tr -d ' \n-' >"$files/secret-key"
+    if ! get "$secrets/$STORAGE_SECRET"; then
+        create_secret "$STORAGE_SECRET" "$files"
+    elif [ "$(entry secret-key)" != "$(<"$files/secret-key")" ]; then
+        update_secret "$STORAGE_SECRET" "$files" ''
+    fi
+}
+
 # Usage: may_hold_metadata CLAIM
 # Succeeds if the claim is left from an earlier installation or upgrade. With `kubectl apply`, the first
 # installation creates the StatefulSet and its claims beside this Job, which ends within ten minutes.
@@ -176,6 +197,7 @@ check_statefulsets
 check_new_pods
 [ -z "${EXISTING_ROOT_SECRET:-}" ] || check_root_keys
 [ -z "${ROOT_SECRET:-}" ] || ensure_secret "$ROOT_SECRET" generate_root_keys
+[ -z "${STORAGE_SECRET:-}" ] || provide_storage_keys
 [ -z "${MASTER_KEY_SECRET:-}" ] || ensure_secret "$MASTER_KEY_SECRET" generate_master_key
 [ -z "${CLUSTER_NAME:-}" ] || ensure_secret "$CA_SECRET" generate_ca
 # Certificates can be old if the release was uninstalled for a while, because the CronJob did not run then.

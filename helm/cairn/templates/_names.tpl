@@ -31,6 +31,11 @@ a StatefulSet. A name that has to be changed to fit gets a hash, so that it stay
 {{- .Values.rootKeys.existingSecret | default (printf "%s-%s" (include "cairn.name" .) $suffix) -}}
 {{- end }}
 
+{{/* Secret with the keys that storage pods have in place of the root keys. */}}
+{{- define "cairn.storageSecret" -}}
+{{- include "cairn.name" . }}-storage-keys{{ if .Values.rootKeys.accessKey }}-from-values{{ end -}}
+{{- end }}
+
 {{/* Empty if a single pod keeps its own key on its volume. */}}
 {{- define "cairn.masterKeySecret" -}}
 {{- .Values.masterKey.existingSecret | default (ternary "" (printf "%s-master-key" (include "cairn.name" .)) .Values.dev.enabled) -}}

@@ -178,7 +178,16 @@ arguments in them. Arguments: the root context and the workload.
 - name: NODE_NAME
   valueFrom:
     fieldRef: {fieldPath: spec.nodeName}
+{{- if eq $workload.role "storage" }}
+- name: CAIRN_ROOT_ACCESS_KEY
+  valueFrom:
+    secretKeyRef: {name: {{ include "cairn.storageSecret" $root | quote }}, key: access-key}
+- name: CAIRN_ROOT_SECRET_KEY
+  valueFrom:
+    secretKeyRef: {name: {{ include "cairn.storageSecret" $root | quote }}, key: secret-key}
+{{- else }}
 {{ include "cairn.rootKeysEnv" $root }}
+{{- end }}
 {{- if ne $workload.role "dev" }}
 - name: CAIRN_CLUSTER_MEMBERS
   valueFrom:

@@ -42,6 +42,16 @@ metadata:
 data:
   {{ quote .accessKeyEntry }}: {{ b64enc .accessKey | quote }}
   {{ quote .secretKeyEntry }}: {{ b64enc .secretKey | quote }}
+{{- if not $.Values.dev.enabled }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "cairn.metadata" (list $ "storage-keys-from-values") | nindent 2 }}
+data:
+  access-key: {{ b64enc "cairn-storage" | quote }}
+  secret-key: {{ print "cairn-storage:" .secretKey | sha256sum | b64enc | quote }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

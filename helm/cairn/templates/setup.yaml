@@ -42,6 +42,9 @@
   {{- else if and .existingSecret (not $.Values.dev.enabled) }}
     {{- $_ = merge $variables (dict "EXISTING_ROOT_SECRET" .existingSecret "WELL_KNOWN_KEYS" (include "cairn.wellKnownKeys" $)) }}
   {{- end }}
+  {{- if not (or .accessKey $.Values.dev.enabled) }}
+    {{- $_ = set $variables "STORAGE_SECRET" (include "cairn.storageSecret" $) }}
+  {{- end }}
 {{- end }}
 {{- if not (or .Values.masterKey.existingSecret .Values.dev.enabled) }}
   {{- $metaClaims := list }}
@@ -97,7 +100,13 @@ rules:
     resourceNames: {{ toJson . }}
     verbs: [get]
   {{- end }}
-  {{- if or $variables.ROOT_SECRET $variables.MASTER_KEY_SECRET $variables.CERTIFICATES }}
+  {{- with $variables.STORAGE_SECRET }}
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [{{ quote . }}]
+    verbs: [get, patch]
+  {{- end }}
+  {{- if or $variables.STORAGE_SECRET $variables.ROOT_SECRET $variables.MASTER_KEY_SECRET $variables.CERTIFICATES }}
   {{- /* Kubernetes cannot restrict this verb to names. */}}
   - apiGroups: [""]
     resources: [secrets]

@@ -1,5 +1,6 @@
 """The scripts of the hook and of the CronJob, against a stand-in for the Kubernetes API."""
 
+import hashlib
 import json
 import time
 
@@ -35,6 +36,18 @@ class Scripts(Case):
         before = self.secrets()
         self.store.install(render(storage(main=5)))
         self.assertEqual(self.changed_since(before), added)
+
+    def test_storage_pods_get_only_keys_that_follow_from_the_root_keys(self) -> None:
+        def expected(root_secret: bytes) -> dict[str, bytes]:
+            secret = hashlib.sha256(b"cairn-storage:" + root_secret).hexdigest().encode()
+            return {"access-key": b"cairn-storage", "secret-key": secret}
+
+        self.store.install(self.release)
+        self.assertEqual(self.api.secret("cairn-storage-keys"), expected(self.api.secret("cairn-root")["secret-key"]))
+        self.api.put_secret("cairn-root", {"access-key": b"admin", "secret-key": b"a-long-secret"})
+        self.store.install(self.release)
+        self.assertEqual(self.api.secret("cairn-storage-keys"), expected(b"a-long-secret"))
+        self.assertNotRegex(json.dumps(self.release.get("StatefulSet", "cairn-storage-main")), "cairn-root|master-key")
 
     def test_renewal_replaces_all_certificates_and_nothing_else(self) -> None:
         self.store.install(self.release)
