@@ -171,6 +171,9 @@ rootKeys:
   # The keys themselves. Well-known ones such as minioadmin are refused, except with dev.enabled.
   accessKey: ""
   secretKey: ""
+  # Your own Secret, with the entries access-key and secret-key, for the keys that storage pods have in place of the
+  # root keys. By default the chart derives them: see "Keys of storage nodes" in docs/reference/other-setups.md.
+  existingStorageSecret: ""
 
 # Key that protects the objects and the secrets of users. By default it is generated once, in the Secret
 # NAME-master-key. Keep a copy outside Kubernetes: no backup can be restored without it.

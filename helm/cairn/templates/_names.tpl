@@ -33,7 +33,8 @@ a StatefulSet. A name that has to be changed to fit gets a hash, so that it stay
 
 {{/* Secret with the keys that storage pods have in place of the root keys. */}}
 {{- define "cairn.storageSecret" -}}
-{{- include "cairn.name" . }}-storage-keys{{ if .Values.rootKeys.accessKey }}-from-values{{ end -}}
+{{- $suffix := ternary "storage-keys" "storage-keys-from-values" (empty .Values.rootKeys.accessKey) -}}
+{{- .Values.rootKeys.existingStorageSecret | default (printf "%s-%s" (include "cairn.name" .) $suffix) -}}
 {{- end }}
 
 {{/* Empty if a single pod keeps its own key on its volume. */}}

@@ -42,7 +42,7 @@ metadata:
 data:
   {{ quote .accessKeyEntry }}: {{ b64enc .accessKey | quote }}
   {{ quote .secretKeyEntry }}: {{ b64enc .secretKey | quote }}
-{{- if not $.Values.dev.enabled }}
+{{- if not (or .existingStorageSecret $.Values.dev.enabled) }}
 ---
 apiVersion: v1
 kind: Secret

@@ -42,7 +42,7 @@
   {{- else if and .existingSecret (not $.Values.dev.enabled) }}
     {{- $_ = merge $variables (dict "EXISTING_ROOT_SECRET" .existingSecret "WELL_KNOWN_KEYS" (include "cairn.wellKnownKeys" $)) }}
   {{- end }}
-  {{- if not (or .accessKey $.Values.dev.enabled) }}
+  {{- if not (or .existingStorageSecret .accessKey $.Values.dev.enabled) }}
     {{- $_ = set $variables "STORAGE_SECRET" (include "cairn.storageSecret" $) }}
   {{- end }}
 {{- end }}

@@ -69,7 +69,7 @@ class Objects(Case):
         self.assertEqual({verb for rule in unnamed for verb in rule["verbs"]}, {"create"})
         patching = [rule for rule in rules if rule["resources"] == ["secrets"] and "patch" in rule["verbs"]]
         patchable = {name for rule in patching for name in rule["resourceNames"]}
-        self.assertEqual({name.rpartition("-")[2] for name in patchable}, {"tls"})
+        self.assertEqual({name.rpartition("-")[2] for name in patchable}, {"tls", "keys"})
 
     def test_existing_secrets_need_no_right_to_write_secrets_and_nothing_outside_the_namespace(self) -> None:
         release = matrix()["existing-secrets"]

@@ -29,6 +29,7 @@ class Servers(Case):
         api.put_secret("own-provider", files_in(https) | {"password": b"a-long-secret"})
         api.put_secret("own-directory", files_in(https) | {"password": b"a-long-secret"})
         api.put_secret("own-root", {"user": b"admin", "password": b"a-long-secret"})
+        api.put_secret("own-storage-keys", {"access-key": b"cairn-storage", "secret-key": b"another-secret"})
         api.put_secret("own-master-key", {"master.key": b"0123456789abcdef" * 4})
         api.put_secret("own-provisioning", {"provisioning.yaml": b"buckets: [photos]"})
         api.put_secret("own-ca", files_in(namespace.ca("own")))

@@ -2,6 +2,7 @@
 
 import json
 import re
+import hashlib
 import secrets
 import tempfile
 import unittest
@@ -39,6 +40,8 @@ class ExistingSecrets(ReleaseTest):
             cls.release.kubectl("create", "secret", "generic", name, *literals)
 
         create_secret("own-root", user=ROOT_KEYS[0], password=ROOT_KEYS[1])
+        storage_secret = hashlib.sha256(f"cairn-storage:{ROOT_KEYS[1]}".encode()).hexdigest()
+        create_secret("own-storage-keys", **{"access-key": "cairn-storage", "secret-key": storage_secret})
         create_secret("own-master-key", keys=secrets.token_hex(32))
         create_secret("own-provisioning", **{"provisioning.yaml": json.dumps(PROVISIONING)})
         certificates = {role: f"own-{role}" for role in ("meta", "storage", "gateway")}
@@ -49,7 +52,7 @@ class ExistingSecrets(ReleaseTest):
                 run(BINARY, "admin", "ca", "issue", "--directory", ca, "--role", role, "--node=cairn-*", "--out", files)
                 cls.release.kubectl("create", "secret", "generic", secret, "--from-file", files)
         return {
-            "rootKeys": {"existingSecret": "own-root", "accessKeyEntry": "user", "secretKeyEntry": "password"},
+            "rootKeys": {"existingSecret": "own-root", "accessKeyEntry": "user", "secretKeyEntry": "password", "existingStorageSecret": "own-storage-keys",},
             "masterKey": {"existingSecret": "own-master-key", "entry": "keys"},
             "provisioning": {"existingSecret": "own-provisioning"},
             "tls": {"mode": "existing", "existing": certificates},

@@ -1,5 +1,5 @@
 # Nothing is generated, and no object lies outside the namespace.
-rootKeys: {existingSecret: own-root, accessKeyEntry: user, secretKeyEntry: password}
+rootKeys: {existingSecret: own-root, accessKeyEntry: user, secretKeyEntry: password, existingStorageSecret: own-storage-keys}
 masterKey: {existingSecret: own-master-key}
 provisioning: {existingSecret: own-provisioning}
 tls:
