@@ -338,7 +338,7 @@ describe_store() {
     [ -f "$settings/meta.toml" ] || return 0
     metadata=$(paths_in meta directory)
     if [ -d "$metadata/db" ] || [ -d "$metadata/salvage" ]; then echo 'has_metadata yes'; fi
-    if [ -e "$metadata/DAMAGED" ] || [ -d "$metadata/salvage" ]; then echo 'is_damaged yes'; fi
+    if [ -e "$metadata/DAMAGED" ]; then echo 'is_damaged yes'; fi
     # A node writes this file once it is part of a working cluster. Its list `members` has entries NAME=ADDRESS.
     if [ -s "$metadata/db/members" ]; then
         echo "members $(tr -d ' \n' <"$metadata/db/members" | grep -o '"members":[^]]*' | grep -o '[^"]*=' | tr -d = | xargs)"

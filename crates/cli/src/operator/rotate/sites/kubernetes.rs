@@ -90,27 +90,25 @@ impl Kubernetes {
         Ok((secret, entries))
     }
 
-    /// Returns the secret key that the pods of a workload get at their next start. If they have a Secret of their own,
-    /// stores the storage keys in it first.
-    fn provide_keys(&self, workload: &Workload, pair: &RootPair) -> Result<String> {
+    /// Returns the Secret and the entries of a workload's storage keys; `None` if it has the root keys.
+    fn own_key_entries<'a>(
+        &self,
+        workload: &'a Workload,
+    ) -> Result<Option<(&'a str, [&'a str; 2])>> {
         let (name, entries) = workload.key_entries()?;
-        if name == self.frontend.key_entries()?.0 {
-            return Ok(pair.secret_key.expose().clone());
-        }
-        let pair = pair.for_storage();
-        store_pair(&*self.secret(name)?, entries, &pair)?;
-        Ok(pair.secret_key.expose().clone())
+        Ok((name != self.frontend.key_entries()?.0).then_some((name, entries)))
     }
 
     /// Restarts those pods of a `StatefulSet` that lack the new keys, each only when the cluster can spare it.
     fn restart_nodes(&self, workload: &Workload, pair: &RootPair, waiter: &Waiter) -> Result<()> {
-        let secret_key = self.provide_keys(workload, pair)?;
+        let for_storage = self.own_key_entries(workload)?.map(|_| pair.for_storage());
+        let secret_key = for_storage.as_ref().unwrap_or(pair).secret_key.expose();
         let name = workload.text("/metadata/name");
         for ordinal in 0..workload.number("/spec/replicas") {
             let pod = format!("pod/{name}-{ordinal}");
             let has_keys = || -> Result<bool> {
                 let printed = self.exec(&pod, &["printenv", SECRET_KEY])?;
-                Ok(printed.trim_end() == secret_key)
+                Ok(printed.trim_end() == secret_key.as_str())
             };
             if waiter.until(has_keys)? {
                 continue;
@@ -234,6 +232,12 @@ impl Site for Kubernetes {
     fn install_root_keys(&self, pair: &RootPair, waiter: &Waiter) -> Result<()> {
         let (secret, entries) = self.root_entries()?;
         waiter.until(|| require_up(&self.status()?, |_| true))?;
+        // These come first, because a tool may manage their Secret, which refuses the rotation.
+        for workload in self.of_component("storage") {
+            if let Some((name, entries)) = self.own_key_entries(workload)? {
+                store_pair(&*self.secret(name)?, entries, &pair.for_storage())?;
+            }
+        }
         store_pair(&secret, entries, pair)?;
         let annotations = json!({ROOT_KEYS_ANNOTATION: pair.access_key});
         let patch = json!({"spec": {"template": {"metadata": {"annotations": annotations}}}});
