@@ -1,8 +1,8 @@
 """Releases with other values: the user's own Secrets, a single pod, and the matrix of tests/deploy/helm/values."""
 
+import hashlib
 import json
 import re
-import hashlib
 import secrets
 import tempfile
 import unittest
@@ -52,7 +52,12 @@ class ExistingSecrets(ReleaseTest):
                 run(BINARY, "admin", "ca", "issue", "--directory", ca, "--role", role, "--node=cairn-*", "--out", files)
                 cls.release.kubectl("create", "secret", "generic", secret, "--from-file", files)
         return {
-            "rootKeys": {"existingSecret": "own-root", "accessKeyEntry": "user", "secretKeyEntry": "password", "existingStorageSecret": "own-storage-keys",},
+            "rootKeys": {
+                "existingSecret": "own-root",
+                "accessKeyEntry": "user",
+                "secretKeyEntry": "password",
+                "existingStorageSecret": "own-storage-keys",
+            },
             "masterKey": {"existingSecret": "own-master-key", "entry": "keys"},
             "provisioning": {"existingSecret": "own-provisioning"},
             "tls": {"mode": "existing", "existing": certificates},
