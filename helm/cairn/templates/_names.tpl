@@ -31,6 +31,12 @@ a StatefulSet. A name that has to be changed to fit gets a hash, so that it stay
 {{- .Values.rootKeys.existingSecret | default (printf "%s-%s" (include "cairn.name" .) $suffix) -}}
 {{- end }}
 
+{{/* Secret with the keys that storage pods have in place of the root keys. */}}
+{{- define "cairn.storageSecret" -}}
+{{- $suffix := ternary "storage-keys" "storage-keys-from-values" (empty .Values.rootKeys.accessKey) -}}
+{{- .Values.rootKeys.existingStorageSecret | default (printf "%s-%s" (include "cairn.name" .) $suffix) -}}
+{{- end }}
+
 {{/* Empty if a single pod keeps its own key on its volume. */}}
 {{- define "cairn.masterKeySecret" -}}
 {{- .Values.masterKey.existingSecret | default (ternary "" (printf "%s-master-key" (include "cairn.name" .)) .Values.dev.enabled) -}}

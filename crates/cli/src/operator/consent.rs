@@ -28,6 +28,15 @@ impl Consent {
         }
         ask(preview, "This cannot be undone. Go on?")
     }
+
+    /// Like `require`, for a change that lowers the protection in the ways of `losses`. Without any, does nothing.
+    pub(super) fn require_for(self, losses: &[String]) -> Result<()> {
+        if losses.is_empty() {
+            return Ok(());
+        }
+        let losses = losses.join("\n");
+        self.require(&format!("This lowers the protection:\n{losses}"))
+    }
 }
 
 /// Calls `attempt` without consent. If the server lists consequences, shows them, and calls it again once the operator
