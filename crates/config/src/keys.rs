@@ -62,8 +62,13 @@ pub struct RootKeys {
 impl RootCredentials {
     /// Whether this pair is the published default of Cairn or of another S3 server.
     pub fn is_well_known(&self) -> bool {
-        let key = self.access_key.as_str();
-        self.secret_key.expose() == key && (key == DEV_KEY || OTHER_DEFAULT_KEYS.contains(&key))
+        Self::is_well_known_pair(&self.access_key, self.secret_key.expose())
+    }
+
+    /// Like `is_well_known`, for the keys of any user.
+    pub fn is_well_known_pair(access_key: &str, secret_key: &str) -> bool {
+        (access_key == DEV_KEY || OTHER_DEFAULT_KEYS.contains(&access_key))
+            && secret_key == access_key
     }
 
     /// Whether no variable, option or file has set this pair.
@@ -235,8 +240,8 @@ impl RootKeys {
                 .map(|pair| format!("{0}/{0}", pair.access_key))
                 .collect();
             tracing::warn!(
-                "using the default keys {}: everyone who can reach this server has full access; \
-                 set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY to your own keys",
+                "using the default keys {}: they give full access to every client with a loopback or private address, \
+                 and to no other; set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY to your own keys",
                 pairs.join(", ")
             );
         }

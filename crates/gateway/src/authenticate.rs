@@ -43,7 +43,7 @@ impl Gateway {
             // Boxed to keep the futures of requests small.
             return Box::pin(self.verify_continuation(&claim, signer)).await;
         }
-        self.verify_claim(&claim).await
+        self.verify_claim(parts, &claim).await
     }
 
     /// Verifies the signature of a call that is part of a running request of `signer`.
@@ -67,26 +67,30 @@ impl Gateway {
     /// Verifies a parsed signature for S3.
     pub(crate) async fn verify_claim(
         &self,
+        parts: &Parts,
         claim: &RequestClaim<'_>,
     ) -> Result<Authenticated, ApiError> {
         let now = self.clock.now();
         let verify = |credential| self.authenticator.verify_claim(claim, credential, now);
         let key = claim.access_key();
         let token = claim.session_token();
-        self.verify_signer(S3_SERVICE, key, token, verify).await
+        self.verify_signer(parts, S3_SERVICE, key, token, verify)
+            .await
     }
 
     /// Authenticates the caller of a form upload by the signature in its fields. Without a signature, the
     /// caller is anonymous.
     pub(crate) async fn authenticate_form(
         &self,
+        parts: &Parts,
         fields: &Fields,
     ) -> Result<Authenticated, ApiError> {
         let claim = self.authenticator.parse_form_claim(fields)?;
         let verify = |credential| self.authenticator.verify_form_claim(&claim, credential);
         let key = claim.access_key();
         let token = claim.session_token();
-        self.verify_signer(S3_SERVICE, key, token, verify).await
+        self.verify_signer(parts, S3_SERVICE, key, token, verify)
+            .await
     }
 
     /// Looks up an access key with its session token, and calls `verify` with the credential, or with `None`
@@ -94,9 +98,10 @@ impl Gateway {
     /// request rate of its account.
     ///
     /// # Errors
-    /// Those of `verify`; `InvalidToken`, `ExpiredToken`, `SlowDown`; or the identities are unavailable.
+    /// Those of `verify`; `AccessDenied`, `InvalidToken`, `ExpiredToken`, `SlowDown`; or the identities are unavailable.
     pub(crate) async fn verify_signer(
         &self,
+        parts: &Parts,
         service: &'static str,
         access_key: Option<&str>,
         token: Option<&str>,
@@ -113,6 +118,7 @@ impl Gateway {
         note::access_key(access_key);
         let verified = verify(Some(signer.credential.clone()))?;
         note::caller(&verified);
+        self.check_key_reach(parts, &signer).await?;
         if !self.identities.is_confirmed(&signer).await? {
             return Err(Code::InvalidToken.into());
         }

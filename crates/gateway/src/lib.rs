@@ -14,6 +14,7 @@
 //! - `http2` serves HTTP/2 connections, and limits their streams and windows.
 //! - `proxies` finds the client behind trusted proxies.
 //! - `origin` holds a client's address and whether its connection is encrypted.
+//! - `private_clients` keeps the well-known keys and the test controls to private networks.
 //! - `framing` rejects requests whose length is ambiguous, which prevents request smuggling.
 //! - `header_case` spells the names of response headers as AWS does.
 //! - `slow_reader` disconnects clients that read responses too slowly.
@@ -109,6 +110,7 @@ mod one_server;
 mod ops;
 mod origin;
 mod pipeline;
+mod private_clients;
 mod proxies;
 mod query_api;
 mod rate_limit;
@@ -166,6 +168,7 @@ pub use minio::MinioAdminCall;
 pub use non_s3_paths::{ControlHandler, is_reserved_bucket_name};
 pub use one_server::OneServerOptions;
 pub use ops::SettingMode;
+pub use private_clients::{WELL_KNOWN_KEY_IS_REFUSED, is_from_private_client};
 pub use proxies::TrustedProxies;
 use query_api::QueryAuthenticators;
 use request_body::{RequestBody, UnreadFlag};
@@ -209,6 +212,8 @@ pub struct GatewayConfig {
     pub counts_all_usage: bool,
     /// Settings for verifying request signatures.
     pub signatures: Signatures,
+    /// Function that recognizes an access key and a secret key as a published default.
+    pub is_well_known_pair: fn(&str, &str) -> bool,
     /// Time after which a request is aborted if its body makes no progress, or almost none.
     pub idle_timeout: Duration,
     /// Time for which the gateway still accepts connections and serves requests after the shutdown signal.

@@ -2,6 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use crate::private_clients::is_private;
+
 /// Source of a connection or a request. As a request extension, it describes that request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RequestOrigin {
@@ -12,6 +14,8 @@ pub(crate) struct RequestOrigin {
     pub(crate) client: Option<IpAddr>,
     /// Encryption of the client's own connection.
     pub(crate) encryption: Encryption,
+    /// Whether the peer and all clients that any proxy has reported are in private networks.
+    pub(crate) is_private: bool,
 }
 
 /// Encryption of a connection.
@@ -29,6 +33,7 @@ impl RequestOrigin {
             peer,
             client: Some(peer.ip().to_canonical()),
             encryption,
+            is_private: is_private(peer.ip()),
         }
     }
 

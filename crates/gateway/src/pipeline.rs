@@ -134,14 +134,14 @@ impl Gateway {
         if source.listener() == ListenerKind::Website {
             return Ok(self.serve_website(parts, source).boxed().await);
         }
+        let origin = source.origin_of(&parts.headers);
+        parts.extensions.insert(origin);
         if let Some(route) = ActiveStorageRoute::of(&parts, source.listener(), &self.addressing) {
             return Ok(self
                 .serve_active_storage(route, (parts, body), source)
                 .boxed()
                 .await);
         }
-        let origin = source.origin_of(&parts.headers);
-        parts.extensions.insert(origin);
         if is_query_request(&parts, &self.addressing) {
             return Ok(self.serve_query(parts, body, origin).boxed().await);
         }

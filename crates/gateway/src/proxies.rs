@@ -17,6 +17,8 @@ use tokio::io::AsyncRead;
 use crate::listen::{ConnectionUse, ListenerKind};
 use crate::lookahead::Lookahead;
 use crate::origin::{Encryption, RequestOrigin};
+use crate::private_clients::{is_private, reports_private};
+pub(crate) use forwarded::reported_clients;
 pub(crate) use header::{HeaderError, ProxyHeader};
 
 /// Proxies that may report the address and the encryption of their clients. By default, there are none.
@@ -70,6 +72,7 @@ impl TrustedProxies {
         let mut origin = RequestOrigin::direct(peer, encryption);
         if let Some(ProxyHeader::Relayed { client, encryption }) = header {
             origin.client = client;
+            origin.is_private &= client.is_some_and(is_private);
             // Without a report, the proxy passes the client's bytes through, including any TLS.
             origin.encryption = encryption.unwrap_or(origin.encryption);
         }
@@ -171,10 +174,12 @@ impl ConnectionSource {
 
     /// Returns the origin of a request on this connection.
     pub(crate) fn origin_of(&self, headers: &HeaderMap) -> RequestOrigin {
-        match &self.proxies {
+        let mut origin = match &self.proxies {
             Some(proxies) => forwarded::origin(self.origin, headers, proxies),
             None => self.origin,
-        }
+        };
+        origin.is_private = origin.is_private && reports_private(headers);
+        origin
     }
 }
 

@@ -214,7 +214,7 @@ impl Gateway {
         let key = claim.access_key();
         let token = claim.session_token();
         Ok(self
-            .verify_signer(service.name(), key, token, verify)
+            .verify_signer(parts, service.name(), key, token, verify)
             .await?
             .1)
     }

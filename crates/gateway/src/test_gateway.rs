@@ -102,6 +102,7 @@ fn assemble(
         lists_usable_buckets: None,
         counts_all_usage: false,
         allows_customer_keys_without_tls: false,
+        is_well_known_pair: |_, _| false,
         signatures: Signatures {
             accepts_version_two: false,
             expires_code: Code::AuthorizationQueryParametersError,

@@ -82,7 +82,9 @@ impl Gateway {
             let key = Some(claim.access_key());
             let token = session_token(&parts.headers, &query)?;
             let verify = |credential| claim.verify(credential);
-            return self.verify_signer(S3_SERVICE, key, token, verify).await;
+            return self
+                .verify_signer(parts, S3_SERVICE, key, token, verify)
+                .await;
         }
         let (verified, signer) = self.verify_signature(parts, body).await?;
         let payload = verified.payload();
@@ -117,7 +119,7 @@ impl Gateway {
         }
         let query = Query::default();
         let claim = (self.authenticator).parse_claim_with_body(parts, &query, body_sha256)?;
-        let (verified, signer) = self.verify_claim(&claim).await?;
+        let (verified, signer) = self.verify_claim(parts, &claim).await?;
         let version = verified.signature_method().map(|method| method.version);
         if version == Some(SignatureVersion::Two) {
             let message = "Signature Version 2 does not cover the body. Sign with Version 4.";

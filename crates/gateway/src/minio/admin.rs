@@ -140,7 +140,9 @@ impl Gateway {
         let verify = |credential| self.authenticator.verify_claim(&claim, credential, now);
         let key = claim.access_key();
         let token = claim.session_token();
-        let (verified, signer) = self.verify_signer(S3_SERVICE, key, token, verify).await?;
+        let (verified, signer) = self
+            .verify_signer(parts, S3_SERVICE, key, token, verify)
+            .await?;
         // Version 2 does not sign the parameters, and applications presign URLs with paths that others choose.
         let authorization = parts.headers.get(http::header::AUTHORIZATION);
         let signer = signer

@@ -50,7 +50,7 @@ pub(crate) async fn open(
     let (fields, file) = read.map_err(UploadBodyError::from)?;
     let upload = PostUpload::parse(&fields, gateway.config.compatibility.dialect())?;
     let bucket = route.target.bucket().ok_or(Code::InvalidBucketName)?;
-    let authenticated = gateway.authenticate_form(&fields).await?;
+    let authenticated = gateway.authenticate_form(parts, &fields).await?;
     let range = match fields.get("policy") {
         Some(policy) => {
             let now = gateway.clock.now();

@@ -1,7 +1,8 @@
-//! `X-Forwarded-For`, `X-Forwarded-Host` and `X-Forwarded-Proto`.
+//! `X-Forwarded-For`, `X-Forwarded-Host`, `X-Forwarded-Proto` and the other headers of proxies.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
+use http::header::FORWARDED;
 use http::{HeaderMap, HeaderName};
 
 use super::TrustedProxies;
@@ -10,6 +11,7 @@ use crate::origin::{Encryption, RequestOrigin};
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
+const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 
 /// Returns the origin of a request that the trusted proxy `sender` has sent. Without the headers, the request
 /// is the proxy's own.
@@ -45,6 +47,23 @@ pub(super) fn origin(
 /// Returns the hosts that the client and the proxies on the way have addressed.
 pub(super) fn hosts(headers: &HeaderMap) -> impl Iterator<Item = &str> {
     entries(headers, &FORWARDED_HOST).filter_map(|entry| str::from_utf8(entry).ok())
+}
+
+/// Returns all clients and proxies in `X-Forwarded-For`, `X-Real-IP` and `Forwarded` (RFC 7239), whoever has written
+/// them. An entry that is no address is `None`.
+pub(crate) fn reported_clients(headers: &HeaderMap) -> impl Iterator<Item = Option<IpAddr>> {
+    // Quotes do not protect a separator here, so that an open one cannot hide what a proxy has appended.
+    let pairs = entries(headers, &FORWARDED).flat_map(|entry| entry.split(|byte| *byte == b';'));
+    let nodes = pairs.filter_map(|pair| {
+        let (name, value) = pair.trim_ascii().split_at_checked("for=".len())?;
+        let unquoted = value
+            .strip_prefix(b"\"")
+            .and_then(|rest| rest.strip_suffix(b"\""));
+        name.eq_ignore_ascii_case(b"for=")
+            .then_some(unquoted.unwrap_or(value))
+    });
+    let plain = entries(headers, &FORWARDED_FOR).chain(entries(headers, &REAL_IP));
+    plain.chain(nodes).map(address)
 }
 
 /// Returns the comma-separated entries of all lines of a header, in order.
