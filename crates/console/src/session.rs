@@ -57,10 +57,16 @@ impl SessionKey {
         }
     }
 
-    /// Returns the holder of the key; `None` if the key is not valid now.
+    /// Returns the holder of the key; `None` if the key is not valid now. Fails for a well-known key in a public browser.
     pub(crate) async fn signer(&self, context: &Context) -> Result<Option<Arc<Signer>>, PageError> {
         let gateway = &context.services().gateway;
-        in_time(gateway.signer(&self.id, self.token.as_deref())).await
+        let signer = in_time(gateway.signer(&self.id, self.token.as_deref())).await?;
+        if let Some(signer) = &signer
+            && !in_time(gateway.accepts_key_from(&context.browser, signer)).await?
+        {
+            return Err(PageError::denied().with_message(cairn_gateway::WELL_KNOWN_KEY_IS_REFUSED));
+        }
+        Ok(signer)
     }
 }
 
