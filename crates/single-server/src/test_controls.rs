@@ -12,8 +12,8 @@ use bytes::Bytes;
 use cairn_admin::Admin;
 use cairn_admin::listener::{FAULTS_PATH, RESET_PATH};
 use cairn_admin_api::peer::signed_query;
-use cairn_gateway::ControlHandler;
 use cairn_gateway::faults::{Faults, Rule};
+use cairn_gateway::{ControlHandler, is_from_private_client};
 use cairn_policy::SecretKey;
 use cairn_provisioning::Provisioner;
 use cairn_runtime::{Tasks, text};
@@ -27,6 +27,9 @@ pub use faults::{faults_text, read_faults, rules_to_json};
 
 const DISABLED: &str = "the test controls are disabled, because they can delete all data: only `cairn dev` has \
                         them, with dev.test_controls set to on (CAIRN_DEV_TEST_CONTROLS=on)";
+
+const NOT_PRIVATE: &str = "the test controls work only from loopback and private addresses, and not for a public \
+                           client behind a proxy: call them from the server's machine or network, or through a tunnel";
 
 const NO_KEYS: &str = "the test controls require the root access key and its secret as the user name and the \
                        password of HTTP Basic authentication, as in curl -u ACCESS_KEY:SECRET_KEY";
@@ -77,6 +80,9 @@ impl TestControls {
             return Err(Failure::new(StatusCode::FORBIDDEN, DISABLED));
         }
         let (parts, body) = request.into_parts();
+        if !is_from_private_client(&parts) {
+            return Err(Failure::new(StatusCode::FORBIDDEN, NOT_PRIVATE));
+        }
         self.authenticate(&parts, &body).await?;
         match (parts.uri.path().trim_end_matches('/'), parts.method) {
             (RESET_PATH, Method::POST | Method::DELETE) => self.reset_in_task().await,

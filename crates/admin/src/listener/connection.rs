@@ -188,6 +188,8 @@ impl Connection {
         {
             return self.respond_with_page(mounted, request, peer).await;
         }
+        // The checks of well-known keys and of the test controls need the address.
+        request.extensions_mut().insert(peer.address);
         let call = AuditedCall::of_request(&self.audit, &mut request, peer.address.ip());
         let mut response = if let Some(reach) = traces::reach_of(request.uri().path()) {
             self.console.trace(reach, request).await

@@ -1,11 +1,13 @@
 //! The root user, and the check of its signatures.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use cairn_admin::Authenticate;
 use cairn_admin_api::ErrorCode;
 use cairn_admin_api::bodies::ErrorResponse;
 use cairn_config::RootCredentials;
+use cairn_gateway::{WELL_KNOWN_KEY_IS_REFUSED, is_from_private_client};
 use cairn_identity::IdentityService;
 use cairn_policy::{Credential, SecretKey};
 use cairn_runtime::SharedClock;
@@ -35,7 +37,8 @@ pub(crate) fn root_credential(
     })
 }
 
-/// Creates the check that an admin request is signed with a key that `root_credential` finds.
+/// Creates the check that an admin request is signed with a key that `root_credential` finds. A well-known key
+/// works only for a private client.
 pub fn root_check(
     region: &str,
     clock: SharedClock,
@@ -45,9 +48,21 @@ pub fn root_check(
         Authenticator::new(region.to_owned(), true).of_service(cairn_admin_api::peer::SERVICE);
     Arc::new(move |parts| {
         let query = Query::parse(parts.uri.query()).map_err(|error| denial(&error))?;
-        let verified = authenticator.verify(parts, &query, clock.now(), &root_credential);
+        let is_well_known = Cell::new(false);
+        let verified = authenticator.verify(parts, &query, clock.now(), |key: &str| {
+            let credential = root_credential(key)?;
+            is_well_known.set(RootCredentials::is_well_known_pair(
+                key,
+                credential.secret.expose(),
+            ));
+            Some(credential)
+        });
         // Presigned URLs are refused: a leaked URL must not grant admin access.
         match verified.map_err(|error| denial(&error))?.caller() {
+            _ if is_well_known.get() && !is_from_private_client(parts) => Err(ErrorResponse::new(
+                ErrorCode::AccessDenied,
+                WELL_KNOWN_KEY_IS_REFUSED,
+            )),
             Caller::Signed(_, identity) if identity.is_root => Ok(()),
             Caller::Signed(..) | Caller::Presigned(..) | Caller::Anonymous => {
                 let reason = "AccessDenied: sign with the root key, in the Authorization header";
