@@ -87,7 +87,7 @@ impl Default for BackupSection {
             snapshot_interval: Period::from_secs(86_400),
             full_interval: Period::from_secs(86_400),
             verify_period: Period::from_secs(30 * 86_400),
-            retention: Period::from_secs(3 * 86_400),
+            retention: Period::from_secs(30 * 86_400),
             keep: Keep::default(),
             capacity_bytes: 0,
             max_held_bytes: 10 << 30,

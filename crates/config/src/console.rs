@@ -9,7 +9,7 @@ use cairn_runtime::Secret;
 use cairn_types::console_paths::is_reserved_path;
 use serde::{Deserialize, Serialize};
 
-use crate::{Config, ConfigError};
+use crate::ConfigError;
 
 pub use base_url::{BaseUrl, UrlError};
 
@@ -89,16 +89,6 @@ impl ConsoleSection {
     }
 }
 
-impl Config {
-    /// Whether other machines can read `/metrics` without a token, and the operator has not chosen that.
-    pub fn has_unintended_public_metrics(&self) -> bool {
-        let console = &self.console;
-        !console.address.ip().to_canonical().is_loopback()
-            && console.metrics_token_file.as_os_str().is_empty()
-            && !self.is_set("console.public_metrics")
-    }
-}
-
 impl Default for ConsoleSection {
     fn default() -> Self {
         Self {
@@ -108,7 +98,7 @@ impl Default for ConsoleSection {
             public_url: String::new(),
             s3_url: String::new(),
             metrics_token_file: PathBuf::new(),
-            public_metrics: true,
+            public_metrics: false,
         }
     }
 }
@@ -125,24 +115,6 @@ fn read(
 #[cfg(test)]
 mod tests {
     use crate::tests::load;
-
-    #[test]
-    fn open_console_needs_a_decision_about_its_metrics() {
-        for (settings, expected) in [
-            ("", false),
-            ("address = '0.0.0.0:9001'", true),
-            ("address = '0.0.0.0:9001'\npublic_metrics = true", false),
-            ("address = '0.0.0.0:9001'\npublic_metrics = false", false),
-            ("address = '0.0.0.0:9001'\nmetrics_token_file = 'a'", false),
-        ] {
-            let config = load(&format!("[console]\n{settings}"), &[]).unwrap();
-            assert_eq!(
-                config.has_unintended_public_metrics(),
-                expected,
-                "{settings}"
-            );
-        }
-    }
 
     #[test]
     fn urls_that_are_unsafe_or_cannot_work_are_refused() {

@@ -49,7 +49,7 @@ pub struct S3Section {
     /// Whether the root user's list of buckets includes those of other owners. `cairn serve` turns this on.
     pub root_lists_all_buckets: bool,
     /// Whether a user's list of buckets includes all that the user may use, also without `s3:ListAllMyBuckets`:
-    /// `on`, `off`, or `auto`, which is on in drop-in mode and after an import of identities.
+    /// `on` or `off`. `auto` is the same as `on`.
     pub list_usable_buckets: Toggle,
     /// Whether MinIO's admin API and its stream of events are served: `on`, `off`, or `auto`, which serves them in
     /// drop-in mode and after an import of identities.
@@ -126,7 +126,7 @@ impl Default for S3Section {
             signature_v2: Toggle::Auto,
             block_public_access: false,
             root_lists_all_buckets: false,
-            list_usable_buckets: Toggle::Auto,
+            list_usable_buckets: Toggle::On,
             minio_api: Toggle::Auto,
             tls_certificate_file: PathBuf::new(),
             tls_key_file: PathBuf::new(),

@@ -250,13 +250,6 @@ pub enum Toggle {
     Off,
 }
 
-impl Toggle {
-    /// Returns whether the setting is on; `None` if the server decides.
-    pub fn forced(self) -> Option<bool> {
-        (self != Self::Auto).then_some(self == Self::On)
-    }
-}
-
 impl Config {
     /// Whether the file or a variable sets a setting, given as `section.key`.
     pub fn is_set(&self, setting: &str) -> bool {

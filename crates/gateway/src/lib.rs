@@ -204,8 +204,7 @@ pub struct GatewayConfig {
     /// Whether `ListBuckets` returns the buckets of all owners to the root user.
     pub root_lists_all_buckets: bool,
     /// Whether `ListBuckets` includes the buckets that a caller may use.
-    /// With `None`, it does so if the mode calls for it, and after an import from MinIO.
-    pub lists_usable_buckets: Option<bool>,
+    pub lists_usable_buckets: bool,
     /// Whether other machines may send the keys of SSE-C over plain HTTP.
     pub allows_customer_keys_without_tls: bool,
     /// Whether each bucket and each owner has counters of requests and bytes.

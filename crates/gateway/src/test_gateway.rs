@@ -99,7 +99,7 @@ fn assemble(
         domains: Vec::new(),
         block_public_access: false,
         root_lists_all_buckets: false,
-        lists_usable_buckets: None,
+        lists_usable_buckets: true,
         counts_all_usage: false,
         allows_customer_keys_without_tls: false,
         is_well_known_pair: |_, _| false,

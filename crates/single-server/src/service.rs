@@ -6,7 +6,6 @@
 pub(crate) mod admin;
 pub(crate) mod checks;
 mod plan;
-mod retention;
 pub(crate) mod settings;
 pub(crate) mod system;
 
@@ -61,7 +60,6 @@ pub fn set_up(arguments: &SetupArguments) -> Result<()> {
             admin.add_disk(directory)?;
         }
     }
-    retention::set_if_due(&admin)?;
     show(&summary(&config, &keys, &admin.status()?));
     Ok(())
 }
@@ -83,9 +81,6 @@ fn install(plan: &SetupPlan) -> Result<RootCredentials> {
         removed.with_context(|| format!("cannot change {}", state.display()))?;
     }
     user.give_directory(Path::new(STATE_DIRECTORY))?;
-    if plan.is_new {
-        retention::mark(plan.sets_retention)?;
-    }
     for directory in &plan.new_directories {
         user.give_directory(directory)?;
     }

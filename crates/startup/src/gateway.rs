@@ -245,7 +245,7 @@ fn gateway_config(
         domains: config.s3.domains.clone(),
         block_public_access: config.s3.block_public_access,
         root_lists_all_buckets: config.s3.root_lists_all_buckets,
-        lists_usable_buckets: config.s3.list_usable_buckets.forced(),
+        lists_usable_buckets: config.s3.list_usable_buckets != Toggle::Off,
         allows_customer_keys_without_tls: config.s3.allow_sse_c_without_tls,
         counts_all_usage: config.s3.usage_metrics,
         signatures: Signatures {

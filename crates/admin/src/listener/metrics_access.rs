@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use super::messages::text;
 
 /// Headers with which a proxy passes on the request of another client.
-const PROXY_HEADERS: [&str; 2] = ["forwarded", "x-forwarded-for"];
+const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "x-real-ip"];
 
 /// Clients that may read `/metrics`.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ impl MetricsAccess {
         match self {
             Self::Local if !is_local(headers, peer) => Some(text(
                 StatusCode::FORBIDDEN,
-                "only this machine may read the metrics: set console.metrics_token_file or console.public_metrics\n",
+                "only this machine may read the metrics: for others, set console.metrics_token_file and send its token\n",
             )),
             Self::Token(token) if !has_token(headers, token) => {
                 let mut refusal = text(

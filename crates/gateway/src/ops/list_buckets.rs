@@ -39,7 +39,8 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         .caller
         .decide_on_service(context.action());
     let is_denied = matches!(&decision, Decision::Deny(reason) if reason.is_final());
-    let searches = !signer.is_root && !is_denied && lists_usable(context).await?;
+    let lists_usable = config.lists_usable_buckets || is_local(context.parts);
+    let searches = !signer.is_root && !is_denied && lists_usable;
     let usable = if searches {
         UsableBuckets::find(context, &input, decision.is_allowed()).await?
     } else {
@@ -91,15 +92,4 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
 fn require_permission(context: OperationContext<'_>) -> Result<(), ApiError> {
     let caller = &context.authorized.caller;
     caller.authorize(context.action(), Resource::Service, &Context::new())
-}
-
-/// Whether the list includes the buckets that the caller may use.
-async fn lists_usable(context: OperationContext<'_>) -> Result<bool, ApiError> {
-    let gateway = context.gateway;
-    Ok(match gateway.config.lists_usable_buckets {
-        _ if is_local(context.parts) => true,
-        Some(is_on) => is_on,
-        None if context.compatibility().lists_usable_buckets_by_default() => true,
-        None => cairn_minio::mapping::is_imported(&*gateway.identities.service.current().await?),
-    })
 }

@@ -81,12 +81,6 @@ impl LocalAdmin {
         Ok(())
     }
 
-    /// Changes a setting that the store keeps. `assignment` has the form `NAME=VALUE`.
-    pub(super) fn set(&self, assignment: &str) -> Result<()> {
-        let arguments = ["admin", "config", "set", assignment, "--json"];
-        self.query::<IgnoredAny>(&arguments).map(drop)
-    }
-
     /// Returns the JSON that a command prints. The exit code is ignored, because a status with problems has 2.
     pub(crate) fn query<T: DeserializeOwned>(&self, arguments: &[&str]) -> Result<T> {
         let output = self

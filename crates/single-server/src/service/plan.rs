@@ -23,10 +23,8 @@ const PACKAGE_DIRECTORY: &str = "/var/lib/cairn";
 /// Checked changes of one run.
 pub(super) struct SetupPlan {
     pub(super) change: Change,
-    /// Whether the store gets the recommended settings: it does not exist yet, or nobody has used it.
+    /// Whether the store does not exist yet, or nobody has used it.
     pub(super) is_new: bool,
-    /// Whether a new store gets the recommended retention. A restored one has its own, and so may the file.
-    pub(super) sets_retention: bool,
     /// Whether systemd has the unit already.
     pub(super) is_installed: bool,
     /// Named directories that belong to no store yet.
@@ -81,7 +79,7 @@ impl SetupPlan {
             system::is_running()? && !known.is_empty(),
         )?;
         if is_new {
-            settings.recommend()?;
+            settings.add_key_paths()?;
         }
         let mut files = unit.files(&new_directories)?;
         if is_new && !Path::new(VARIABLES_FILE).exists() {
@@ -97,11 +95,9 @@ impl SetupPlan {
         }
         files
             .retain(|(path, text)| !fs::read_to_string(path).is_ok_and(|present| present == *text));
-        let is_restored = arguments.no_start || !config.backup.restore_point.is_empty();
         Ok(Self {
             change,
             is_new,
-            sets_retention: !is_restored && !config.is_set("backup.retention"),
             is_installed: unit != Unit::Missing,
             new_directories,
             unused_store: is_replaced.then_some(config),

@@ -49,14 +49,14 @@ impl ServiceSettings {
         })
     }
 
-    /// Whether `recommend` has been applied to the present file.
+    /// Whether `add_key_paths` has been applied to the present file.
     pub(super) fn are_set_up(&self) -> bool {
         self.in_file.is_set("serve.state_directory")
     }
 
-    /// Adds the settings for a new store, except those that the operator has set. With the paths of the keys in the
-    /// file, commands such as `cairn restore` need only `--config`.
-    pub(super) fn recommend(&mut self) -> Result<()> {
+    /// Adds the paths of the keys for a new store, except those that the operator has set. With them in the file,
+    /// commands such as `cairn restore` need only `--config`.
+    pub(super) fn add_key_paths(&mut self) -> Result<()> {
         let state = self.effective.serve.state_directory.clone();
         let mut key_file = self.effective.cluster.master_key_file.clone();
         if key_file.as_os_str().is_empty() {
@@ -66,15 +66,6 @@ impl ServiceSettings {
             && self.environment.get("MASTER_KEY").is_none()
         {
             self.write("serve", "master_key_file", &key_file)?;
-        }
-        if !self.in_file.is_set("cluster.abort_uploads_after") {
-            self.write("serve", "abort_uploads_after", &"7d")?;
-        }
-        if !self.in_file.is_set("console.public_metrics") {
-            self.write("console", "public_metrics", &false)?;
-        }
-        if !self.in_file.is_set("s3.list_usable_buckets") {
-            self.write("s3", "list_usable_buckets", &"on")?;
         }
         self.write("serve", "state_directory", &state)
     }
@@ -104,14 +95,14 @@ mod tests {
 
     use super::*;
 
-    /// Applies the recommendations and a directory to a file, and reads it again.
+    /// Adds the paths of the keys and a directory to a file, and reads it again.
     fn set_up(file: &Path) -> ServiceSettings {
         let read = || {
             let environment = Environment::from_pairs(&[("CAIRN_SERVE_STATE_DIRECTORY", "/state")]);
             ServiceSettings::of(file, environment).unwrap()
         };
         let mut settings = read();
-        settings.recommend().unwrap();
+        settings.add_key_paths().unwrap();
         settings
             .set("serve", "directories", &["/mnt/a \"b\""])
             .unwrap();
@@ -120,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn new_file_has_the_recommended_values_and_a_repetition_changes_nothing() {
+    fn new_file_has_the_paths_and_a_repetition_changes_nothing() {
         let root = tempfile::tempdir().unwrap();
         let file = root.path().join("cairn.toml");
         let first = set_up(&file);
@@ -131,11 +122,6 @@ mod tests {
             config.cluster.master_key_file,
             Path::new("/state/master.key")
         );
-        assert_eq!(config.s3.list_usable_buckets.forced(), Some(true));
-        assert!(
-            config.is_set("cluster.abort_uploads_after") && config.is_set("console.public_metrics")
-        );
-        assert!(!config.is_set("backup.retention"));
         assert_eq!(set_up(&file).text, first.text);
     }
 

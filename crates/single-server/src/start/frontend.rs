@@ -72,13 +72,6 @@ impl Frontend {
             s3_address.port(),
         );
         console.protect_metrics(settings::metrics_access(config)?);
-        if config.mode().warns_about_public_metrics() && config.has_unintended_public_metrics() {
-            tracing::warn!(
-                address = %console_address,
-                "whoever reaches the console can read /metrics, with the names of all buckets: set console.public_metrics \
-                 to false, or set console.metrics_token_file; to keep the metrics public, set console.public_metrics to true"
-            );
-        }
         let pages = WebPages::mount(config, &console);
         let serving = Arc::clone(&console).serve(listener, audit.clone(), console_tasks.clone());
         console_tasks.spawn_essential("console listener", serving);
