@@ -178,7 +178,7 @@ pub(crate) fn is_same(name: &str, first: &str, second: &str) -> bool {
 
 fn is_long_retention(text: &str) -> bool {
     let default = Config::default().backup.retention;
-    text.parse::<Period>().is_ok_and(|period| period > default)
+    text.parse::<Period>().is_ok_and(|period| period >= default)
 }
 
 #[cfg(test)]
