@@ -46,7 +46,8 @@ pub struct ClusterSection {
     pub replace_lost_master_key: bool,
     /// Provisioning file that gateways apply after their start, and whenever its content changes.
     pub provision_file: PathBuf,
-    /// Time after its last part at which an unfinished multipart upload is aborted; 0 means never.
+    /// Time after its last part at which an unfinished multipart upload is aborted; 0 means never. The default
+    /// applies only to stores that were created with it.
     pub abort_uploads_after: Period,
     /// Time for which a disk or storage node may be away before other disks take its place. The default outlasts the
     /// reboot of a server, and adds little to a rebuild of hours.
@@ -60,7 +61,7 @@ impl Default for ClusterSection {
             master_key_file: PathBuf::new(),
             replace_lost_master_key: false,
             provision_file: PathBuf::new(),
-            abort_uploads_after: Period::from_secs(0),
+            abort_uploads_after: Period::from_secs(7 * 86_400),
             away_grace: Period::from_secs(1200),
         }
     }

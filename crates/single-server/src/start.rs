@@ -41,7 +41,7 @@ use cairn_startup::settings;
 use cairn_startup::system::open_files::{self, ReservedFiles};
 use cairn_startup::system::shutdown::{self, DRAIN_TIMEOUT};
 use cairn_startup::system::signals::Signals;
-use cairn_startup::{certificate, monitoring};
+use cairn_startup::{certificate, monitoring, workers};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use self::frontend::Frontend;
@@ -317,8 +317,12 @@ async fn start(
     federation: &Federation,
     context: &ProcessContext,
 ) -> Result<(Roles, Services, Admin)> {
-    let is_new = directories.are_new() && directories.memory.is_none();
+    let is_created = directories.are_new();
+    let is_new = is_created && directories.memory.is_none();
     let mut roles = Roles::start(&plan.config, directories, &plan.secrets, context).await?;
+    if is_created {
+        workers::record_new_store(roles.clients.meta.clone(), &roles.consumer_tasks);
+    }
     if is_new {
         tracing::info!(directories = ?plan.config.data_directories(), "created a new, empty store");
     }

@@ -97,7 +97,8 @@ impl<'a> MonitoredProcess<'a> {
             tiers: config.tiers.keys().cloned().collect(),
             apply_version: APPLY_VERSION,
             is_encryption_enabled: config.encryption.enabled,
-            aborts_uploads: !config.cluster.abort_uploads_after.get().is_zero(),
+            aborts_uploads: config.is_set(crate::workers::ABORT_SETTING)
+                && !config.cluster.abort_uploads_after.get().is_zero(),
             has_alerts: config.has_alerts(),
             ..ProcessReport::default()
         }

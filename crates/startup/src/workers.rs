@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use cairn_backup::histories::BackupContents;
 use cairn_backup::points::TierCopyHolders;
+use cairn_cluster_client::MetaClient;
 use cairn_config::Config;
 use cairn_crypto::KeyRing;
 use cairn_engine::{Dependencies, Engine, StragglerLimits};
@@ -18,6 +19,7 @@ use cairn_workers::{
 };
 
 use crate::clients::Clients;
+use crate::clients::attempts::Attempts;
 use crate::clients::remotes::{Places, Remotes};
 
 /// Memory for the few blobs that a metadata node re-encodes or transfers at a time.
@@ -25,6 +27,9 @@ const BUDGET_BYTES: u64 = 128 * 1024 * 1024;
 
 /// Time for which re-encoding waits for a late disk. A copy that lacks a shard is of no use.
 const STRAGGLER_GRACE: Duration = Duration::from_secs(20);
+
+/// Setting whose default applies only to new stores.
+pub(crate) const ABORT_SETTING: &str = "cluster.abort_uploads_after";
 
 /// Parts of a process that its workers use.
 pub struct WorkerParts {
@@ -36,6 +41,18 @@ pub struct WorkerParts {
     pub settings: Arc<Keeper>,
     /// Selection of the groups that the process works for.
     pub is_responsible: IsResponsible,
+}
+
+/// Records, in the background, that the store was just created, so that it ends forgotten uploads by default. A new
+/// cluster accepts the record only once it has activated its format.
+pub fn record_new_store(meta: MetaClient, tasks: &Tasks) {
+    tasks.spawn("record a new store", async move {
+        let mut attempts = Attempts::default();
+        while let Err(error) = UploadExpiry::enable_default(&meta).await {
+            tracing::debug!(%error, "failed to record that the store is new; retrying");
+            attempts.wait().await;
+        }
+    });
 }
 
 impl Clients {
@@ -72,6 +89,7 @@ impl Clients {
                 topology: self.topology.clone(),
                 metrics: self.context.metrics.clone(),
                 abort_after,
+                is_default: !config.is_set(ABORT_SETTING),
             };
             tasks.spawn_essential("abort uploads", expiry.run());
         }

@@ -5,8 +5,10 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use cairn_cluster_client::{
     Blobs, Buckets, MetaClient, MutateError, QueryError, Schedule, TopologyCache, Uploads,
+    WorkRecords,
 };
 use cairn_runtime::Metrics;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
@@ -19,6 +21,10 @@ use futures::future::BoxFuture;
 
 use crate::IsResponsible;
 use crate::collect::time_before;
+
+/// Work record of a store that has had a default for `abort_after` since its creation. Clients of any other store may
+/// rely on uploads that stay open.
+const DEFAULT_RECORD: &str = "aborts-uploads-by-default";
 
 /// Maximum number of uploads or parts per query.
 const PAGE: u32 = 1000;
@@ -39,6 +45,8 @@ pub struct UploadExpiry {
     pub metrics: Metrics,
     /// Time after the last part, or after the creation of an upload without parts, at which it is aborted.
     pub abort_after: Duration,
+    /// Whether no operator has chosen `abort_after`. It then applies only after [`Self::enable_default`].
+    pub is_default: bool,
 }
 
 /// Reason why the search of a bucket stopped early.
@@ -54,6 +62,15 @@ enum ExpiryError {
 type Deadlines = HashMap<GroupId, Timestamp>;
 
 impl UploadExpiry {
+    /// Lets the default time apply to a store, and to all restores of it. Only for a store that was just created.
+    ///
+    /// # Errors
+    /// See `WorkRecords::put`.
+    pub fn enable_default(meta: &MetaClient) -> BoxFuture<'static, Result<(), MutateError>> {
+        let records = WorkRecords::new(meta.clone());
+        Box::pin(async move { records.put(DEFAULT_RECORD, Bytes::from_static(b"1")).await })
+    }
+
     /// Searches for forgotten uploads periodically, forever.
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
@@ -76,6 +93,10 @@ impl UploadExpiry {
         let layout = self.topology.refresh().await?;
         // Restored metadata may show an upload as open that was completed later.
         if layout.controls().is_collector_off || layout.controls().is_quiet {
+            return Ok(());
+        }
+        let records = WorkRecords::new(self.meta.clone());
+        if self.is_default && records.get(DEFAULT_RECORD).await?.is_none() {
             return Ok(());
         }
         let mut result = Ok(());

@@ -12,6 +12,7 @@ use cairn_rpc::socket::Dialer;
 use cairn_rpc::status::is_misdirected;
 use cairn_runtime::random;
 use cairn_startup::clients::attempts::Attempts;
+use cairn_startup::workers;
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::ClusterId;
 use cairn_types::namespace::{RootMutation, RootQuery, RootView};
@@ -211,6 +212,7 @@ impl<'a> JoiningNode<'a> {
         match created {
             Ok(()) => {
                 tracing::info!(cluster = %identity.id, "created the cluster");
+                workers::record_new_store(client, &self.process.context.tasks);
                 Ok(Some(cluster))
             }
             Err(error @ GenesisError::Timeout(_)) => {

@@ -18,8 +18,9 @@ use futures::future::BoxFuture;
 
 use crate::inspect::processes::self_checks::{AbandonedUploads, SelfChecks};
 
-/// Time without a new part after which an upload counts as abandoned.
-const IDLE_GRACE: Duration = Duration::from_hours(7 * 24);
+/// Time without a new part after which an upload counts as abandoned. It is a day longer than the default of
+/// `cluster.abort_uploads_after`, so that an upload which is about to be aborted causes no warning.
+const IDLE_GRACE: Duration = Duration::from_hours(8 * 24);
 
 /// Pause before the first search, so that it does not slow down the start.
 const START_GRACE: Duration = Duration::from_secs(5);

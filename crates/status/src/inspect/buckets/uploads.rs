@@ -42,7 +42,7 @@ pub(crate) fn check(
         buckets.push("and further buckets".to_owned());
     }
     let message = format!(
-        "unfinished uploads without a new part for 7 days hold at least {} ({}), and nothing removes them",
+        "unfinished uploads without a new part for over a week hold at least {} ({}), and nothing removes them",
         Size(bytes),
         buckets.join(", ")
     );
