@@ -18,6 +18,3 @@ gateway:
   resources:
     requests: {cpu: "1", memory: 1Gi}
     limits: {memory: 2Gi}
-common:
-  settings:
-    cluster: {abort_uploads_after: 7d}

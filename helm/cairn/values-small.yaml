@@ -6,6 +6,3 @@ storage:
   profile: 2+2
 meta:
   size: 20Gi
-common:
-  settings:
-    cluster: {abort_uploads_after: 7d}

@@ -10,6 +10,3 @@ gateway:
   replicas: 1
 zones:
   readNodeLabel: false
-common:
-  settings:
-    cluster: {abort_uploads_after: 7d}

@@ -194,7 +194,7 @@ backup: {}
 #  existingClaim: backups
 #  # Time between two backups, time for which each is kept, and time within which all files are read back.
 #  fullInterval: 1d
-#  retention: 3d
+#  retention: 30d
 #  verifyPeriod: 30d
 #  # Numbers of days, weeks and months for which the first backup of each stays.
 #  keep: daily:14,weekly:8,monthly:12
@@ -556,8 +556,8 @@ console:
   publicUrl: ""
   # URL at which browsers reach the S3 API, such as https://s3.example.com. Required with publicUrl.
   s3Url: ""
-  # Further path prefixes that the console's Ingress and HTTPRoute expose. The admin API requires the root keys.
-  # /metrics requires none and shows the names of buckets, so add it only behind authentication.
+  # Further path prefixes that the console's Ingress and HTTPRoute expose. The admin API requires the root keys,
+  # and /metrics its token.
   exposedPaths: [/admin/v1, /-/writable]
 
 # Metadata and storage nodes accept calls only from the pods of this release. Server pods may connect only to each
@@ -569,8 +569,8 @@ networkPolicy:
   s3From: []
   # Peers that may visit websites. If the list is empty, s3From applies.
   websiteFrom: []
-  # Peers that may use the console of every pod, and so read the metrics with the names of all buckets: by default this
-  # namespace, and Prometheus in the namespace monitoring. Name the namespace, because any team can choose a label.
+  # Peers that may use the console of every pod: by default this namespace, and Prometheus in the namespace
+  # monitoring. Name the namespace, because any team can choose a label.
   consoleFrom:
     - podSelector: {}
     - namespaceSelector:
@@ -583,6 +583,9 @@ networkPolicy:
   extraEgress: []
 
 monitoring:
+  # Your own Secret, whose entry `token` is the bearer token that /metrics requires. If it is "", the chart generates
+  # the Secret NAME-metrics. The pods read the token at their start.
+  existingSecret: ""
   # For the Prometheus Operator. `labels` must match the selectors of your Prometheus, such as
   # {release: kube-prometheus-stack}, and networkPolicy.consoleFrom must admit its pods.
   serviceMonitor:

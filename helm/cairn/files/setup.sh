@@ -7,6 +7,7 @@
 # NEWER_VALUES                         sections of the values that images before format 10 cannot apply
 # SERVES_BY_DEFAULT                    set if the single pod is to run `cairn serve`, and no value has chosen that
 # ROOT_SECRET, MASTER_KEY_SECRET       Secrets to generate, if set
+# METRICS_SECRET                       Secret to generate with the token of the metrics, if set
 # MASTER_KEY_ENTRY                     entry of the master key
 # META_WORKLOAD, META_CLAIMS           StatefulSet of the metadata nodes, and the names of its claims
 # ACCESS_KEY_ENTRY, SECRET_KEY_ENTRY   entries of the root keys
@@ -153,6 +154,10 @@ generate_master_key() {
     { random_hex 32 && echo; } >"$1/$MASTER_KEY_ENTRY"
 }
 
+generate_metrics_token() {
+    random_hex 32 >"$1/token"
+}
+
 generate_ca() {
     refuse_if_running "$CA_SECRET" "a new CA would cut the pods off from each other until all have loaded it" \
         "Restore the Secret. To accept the interruption, fill it with the files of 'cairn admin ca init'."
@@ -177,6 +182,7 @@ check_new_pods
 [ -z "${EXISTING_ROOT_SECRET:-}" ] || check_root_keys
 [ -z "${ROOT_SECRET:-}" ] || ensure_secret "$ROOT_SECRET" generate_root_keys
 [ -z "${MASTER_KEY_SECRET:-}" ] || ensure_secret "$MASTER_KEY_SECRET" generate_master_key
+[ -z "${METRICS_SECRET:-}" ] || ensure_secret "$METRICS_SECRET" generate_metrics_token
 [ -z "${CLUSTER_NAME:-}" ] || ensure_secret "$CA_SECRET" generate_ca
 # Certificates can be old if the release was uninstalled for a while, because the CronJob did not run then.
 [ -z "${CERTIFICATES:-}" ] || certify $((CERTIFICATE_DAYS * 86400 / 2))

@@ -199,7 +199,7 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
   {{- end -}}
   {{- $isRouted := or $.Values.ingress.console.enabled $.Values.httpRoute.console.enabled -}}
   {{- if and $isRouted (has (urlParse .).path (list "" "/")) (not (has "/" $.Values.console.exposedPaths)) -}}
-    {{- fail "Give console.publicUrl a path such as /console/. Or add / to console.exposedPaths, which also exposes /metrics." -}}
+    {{- fail "Give console.publicUrl a path such as /console/. Or add / to console.exposedPaths, which exposes the whole port." -}}
   {{- end -}}
 {{- end -}}
 {{- range $kind := list "ingress" "httpRoute" -}}

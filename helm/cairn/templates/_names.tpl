@@ -36,6 +36,11 @@ a StatefulSet. A name that has to be changed to fit gets a hash, so that it stay
 {{- .Values.masterKey.existingSecret | default (ternary "" (printf "%s-master-key" (include "cairn.name" .)) .Values.dev.enabled) -}}
 {{- end }}
 
+{{/* Secret whose entry `token` opens the metrics. */}}
+{{- define "cairn.metricsSecret" -}}
+{{- .Values.monitoring.existingSecret | default (printf "%s-metrics" (include "cairn.name" .)) -}}
+{{- end }}
+
 {{- define "cairn.caSecret" -}}
 {{- .Values.tls.builtin.existingCASecret | default (printf "%s-ca" (include "cairn.name" .)) -}}
 {{- end }}

@@ -132,7 +132,7 @@ podAntiAffinity:
 {{- $verifiesPods := and $servesS3 (include "cairn.hasPodIdentity" $root) -}}
 {{- $backupClaim := and (has $role (list "meta" "dev")) ($values.backup).existingClaim -}}
 {{- /* Secrets are mounted as directories, because files with a subPath are never updated. */ -}}
-{{- $secrets := dict -}}
+{{- $secrets := dict "metrics" (include "cairn.metricsSecret" $root) -}}
 {{- if ne $role "storage" -}}
   {{- with include "cairn.masterKeySecret" $root }}{{ $_ := set $secrets "master-key" . }}{{ end -}}
 {{- end -}}

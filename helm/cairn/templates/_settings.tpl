@@ -60,6 +60,7 @@ tls_key_file: /etc/cairn/s3-tls/tls.key
 {{- $provisioning := printf "/etc/cairn/provisioning/%s" (ternary "provisioning.json" $values.provisioning.entry (empty $values.provisioning.existingSecret)) -}}
 console:
   address: "{{ $any }}:9001"
+  metrics_token_file: /etc/cairn/metrics/token
   {{- if has $role (list "gateway" "dev") }}
   {{- if eq (toString $values.console.pages) "false" }}
   pages: false

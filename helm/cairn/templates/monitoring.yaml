@@ -15,6 +15,8 @@ spec:
   endpoints:
     - port: console
       path: /metrics
+      authorization:
+        credentials: {name: {{ include "cairn.metricsSecret" $ | quote }}, key: token}
       interval: {{ .interval }}
       relabelings:
         {{- /* One job for all roles, by which the alerts and the dashboard select this release. */}}

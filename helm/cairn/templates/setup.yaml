@@ -50,6 +50,9 @@
   {{- $_ = merge $variables (dict "META_WORKLOAD" (printf "%s-meta" $name) "META_CLAIMS" (join " " $metaClaims)) }}
   {{- $_ = merge $variables (dict "MASTER_KEY_SECRET" (include "cairn.masterKeySecret" .) "MASTER_KEY_ENTRY" .Values.masterKey.entry) }}
 {{- end }}
+{{- if not .Values.monitoring.existingSecret }}
+  {{- $_ = set $variables "METRICS_SECRET" (include "cairn.metricsSecret" .) }}
+{{- end }}
 {{- if and (include "cairn.hasBuiltinCA" .) (not .Values.tls.builtin.existingCASecret) }}
   {{- $_ = set $variables "CLUSTER_NAME" (include "cairn.clusterName" .) }}
 {{- end }}
@@ -91,13 +94,13 @@ rules:
     resources: [persistentvolumeclaims]
     verbs: [create]
   {{- end }}
-  {{- with list $variables.ROOT_SECRET $variables.EXISTING_ROOT_SECRET $variables.MASTER_KEY_SECRET | compact }}
+  {{- with list $variables.ROOT_SECRET $variables.EXISTING_ROOT_SECRET $variables.MASTER_KEY_SECRET $variables.METRICS_SECRET | compact }}
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: {{ toJson . }}
     verbs: [get]
   {{- end }}
-  {{- if or $variables.ROOT_SECRET $variables.MASTER_KEY_SECRET $variables.CERTIFICATES }}
+  {{- if or $variables.ROOT_SECRET $variables.MASTER_KEY_SECRET $variables.METRICS_SECRET $variables.CERTIFICATES }}
   {{- /* Kubernetes cannot restrict this verb to names. */}}
   - apiGroups: [""]
     resources: [secrets]

@@ -7,7 +7,7 @@ import tools
 import yaml
 from cases import Case, selects
 from paths import REPOSITORY
-from releases import NAMESPACE, Object, matrix
+from releases import NAMESPACE, Object, matrix, pod_of
 
 
 class Monitoring(Case):
@@ -24,6 +24,16 @@ class Monitoring(Case):
         for name in ("console", "meta", "storage"):
             labels = release.get("Service", f"cairn-{name}")["metadata"]["labels"]
             self.assertTrue(selects(selector, labels | {"app.kubernetes.io/instance": "application"}))
+
+    def test_prometheus_sends_the_generated_token_that_all_servers_require(self) -> None:
+        release, namespace = matrix()["production"], self.namespace()
+        namespace.install(release)
+        [endpoint] = release.get("ServiceMonitor", "cairn")["spec"]["endpoints"]
+        token = endpoint["authorization"]["credentials"]
+        self.assertEqual(len(namespace.api.secret(token["name"])[token["key"]]), 64)
+        for workload in [*release.of_kind("StatefulSet"), release.get("Deployment", "cairn-gateway")]:
+            volume = {"name": "metrics", "secret": {"secretName": token["name"]}}
+            self.assertIn(volume, pod_of(workload)["spec"]["volumes"])
 
     def test_promtool_accepts_the_alerts_and_the_queries_of_the_dashboard(self) -> None:
         queries = [{"record": "query", "expr": text.replace("$__rate_interval", "5m")} for text in self.queries()]

@@ -60,7 +60,7 @@ class Refusals(Case):
                     "console": {"publicUrl": "https://example.com", "s3Url": "https://s3.example.com"},
                     "ingress": {"console": {"enabled": True, "hosts": ["example.com"]}},
                 },
-                "also exposes /metrics",
+                "exposes the whole port",
             ),
             ({"ingress": {"s3": {"enabled": True}}}, "ingress.s3.hosts"),
             ({"httpRoute": {"s3": {"enabled": True, "hosts": ["s3.example.com"]}}}, "must name a Gateway"),

@@ -30,6 +30,7 @@ class Servers(Case):
         api.put_secret("own-directory", files_in(https) | {"password": b"a-long-secret"})
         api.put_secret("own-root", {"user": b"admin", "password": b"a-long-secret"})
         api.put_secret("own-master-key", {"master.key": b"0123456789abcdef" * 4})
+        api.put_secret("own-metrics", {"token": b"a-token"})
         api.put_secret("own-provisioning", {"provisioning.yaml": b"buckets: [photos]"})
         api.put_secret("own-ca", files_in(namespace.ca("own")))
         for role in ("meta", "storage", "gateway"):
@@ -55,6 +56,7 @@ class Servers(Case):
                     server.wait_for("startupProbe", "live")
                     server.wait_for("readinessProbe", "ready" if name.startswith("dev") else "no-cluster")
                     server.wait_for("livenessProbe", "live")
+                    self.assertIn("bearer token", server.execute("curl", "-s", "127.0.0.1:9001/metrics").stdout)
                     self.assertNotIn("ignored an environment variable", server.log.read_text())
                     self.assertNotIn("`cairn recover`", server.log.read_text())
                     if lifecycle := server.container.get("lifecycle"):

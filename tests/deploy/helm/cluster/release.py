@@ -166,8 +166,10 @@ class Release:
     def metric(self, name: str) -> dict[str, float]:
         """Returns the value of a metric without labels in each server pod."""
         values = {}
+        headers = {"Authorization": f"Bearer {self.secret(f'{NAME}-metrics')['token']}"}
         for pod_name, pod in self.pods().items():
-            with urllib.request.urlopen(f"http://{pod['status']['podIP']}:9001/metrics", timeout=60) as response:
+            request = urllib.request.Request(f"http://{pod['status']['podIP']}:9001/metrics", headers=headers)
+            with urllib.request.urlopen(request, timeout=60) as response:
                 [value] = re.findall(rf"^{name}\S* (\S+)$", response.read().decode(), re.MULTILINE)
             values[pod_name] = float(value)
         return values

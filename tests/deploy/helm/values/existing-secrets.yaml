@@ -1,6 +1,7 @@
 # Nothing is generated, and no object lies outside the namespace.
 rootKeys: {existingSecret: own-root, accessKeyEntry: user, secretKeyEntry: password}
 masterKey: {existingSecret: own-master-key}
+monitoring: {existingSecret: own-metrics}
 provisioning: {existingSecret: own-provisioning}
 tls:
   mode: existing
