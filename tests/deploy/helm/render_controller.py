@@ -121,7 +121,7 @@ class Controller(Case):
         restricted = {"networkPolicy": {"s3From": [{"podSelector": {}}]}}
         self.assertEqual(namespaces(render(enabled(endpoint="https://s3.invalid") | restricted)), [])
 
-    def test_no_label_opens_the_metrics_and_the_notes_warn_of_values_that_do(self) -> None:
+    def test_no_label_opens_the_console(self) -> None:
         for role in ("meta", "storage", "gateway"):
             rules = render(enabled()).get("NetworkPolicy", f"cairn-{role}")["spec"]["ingress"]
             peers = [
@@ -129,15 +129,6 @@ class Controller(Case):
             ]
             selectors = [peer["namespaceSelector"] for peer in peers if "namespaceSelector" in peer]
             self.assertEqual(selectors, [{"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}])
-
-        self.assertNotIn("can read the metrics", notes(enabled()))
-        by_label = {"namespaceSelector": {}, "podSelector": {"matchLabels": {"app": "prometheus"}}}
-        published = {
-            "console": {"publicUrl": "https://cairn.invalid/console/", "s3Url": "https://s3.invalid"},
-            "ingress": {"console": {"enabled": True, "hosts": ["cairn.invalid"]}},
-        }
-        for values in {"networkPolicy": {"consoleFrom": [by_label]}}, {"networkPolicy": {"enabled": False}}, published:
-            self.assertIn("every team can read the metrics", notes(enabled() | values))
 
     def test_external_store_gets_only_the_controller(self) -> None:
         release = render(documented("A store outside Kubernetes"))

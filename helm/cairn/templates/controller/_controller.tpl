@@ -141,22 +141,6 @@ to install over them.
 {{- end -}}
 {{- end }}
 
-{{/* Cause and cure if a pod of any namespace can reach the console's port. */}}
-{{- define "cairn.metricsExposure" -}}
-{{- $policy := .Values.networkPolicy -}}
-{{- $hasAnyNamespace := false -}}
-{{- range $policy.consoleFrom -}}
-  {{- if and (hasKey . "namespaceSelector") (not .namespaceSelector) }}{{ $hasAnyNamespace = true }}{{ end -}}
-{{- end -}}
-{{- if not $policy.enabled -}}
-  set networkPolicy.enabled
-{{- else if $hasAnyNamespace -}}
-  networkPolicy.consoleFrom admits pods of all namespaces, so name that of Prometheus there
-{{- else if and (or .Values.ingress.console.enabled .Values.httpRoute.console.enabled) (not $policy.s3From) -}}
-  the console is published, so list your proxy in networkPolicy.s3From
-{{- end -}}
-{{- end }}
-
 {{/* Part of the notes about the controller. */}}
 {{- define "cairn.controllerNotes" -}}
 {{- $namespaces := (include "cairn.controller" . | fromYaml).namespaces -}}
@@ -166,9 +150,6 @@ To find the buckets from a rebuilt Kubernetes cluster, you need the id of this o
 {{- end }}
 {{- if and (or .Values.controller.externalConsole (include "cairn.s3Secret" .)) (not (include "cairn.controllerConsole" . | hasPrefix "https://")) }}
 WARNING: the controller fetches the keys of applications without HTTPS. See "HTTPS" in docs/operate/kubernetes-buckets.md.
-{{- end }}
-{{- with and (include "cairn.hasStore" .) (include "cairn.metricsExposure" .) }}
-WARNING: every team can read the metrics, which have the names and sizes of all buckets: {{ . }}.
 {{- end }}
 {{- with include "cairn.otherDefinitions" . }}
 The definitions of the two kinds belong to {{ . }}, so this release does not upgrade them.
