@@ -18,7 +18,6 @@ x-meta-environment: &meta-environment
   CAIRN_META_DIRECTORY: /data/meta
   CAIRN_POOL_PROFILE: 2+2
   CAIRN_BOOTSTRAP_STORAGE_NODES: "4"
-  CAIRN_CLUSTER_ABORT_UPLOADS_AFTER: 7d
 
 x-storage-environment: &storage-environment
   <<: *environment

@@ -15,9 +15,6 @@ services:
       CAIRN_SERVE_PUBLIC_URL: http://127.0.0.1:9000
       # Created at the first start. Back it up: without it, no object can be read.
       CAIRN_CLUSTER_MASTER_KEY_FILE: /state/master.key
-      CAIRN_CLUSTER_ABORT_UPLOADS_AFTER: 7d
-      # The metrics show the names of buckets. For Prometheus, set CAIRN_CONSOLE_METRICS_TOKEN_FILE.
-      CAIRN_CONSOLE_PUBLIC_METRICS: "false"
 #websites       CAIRN_WEBSITE_ADDRESS: 0.0.0.0:9003
     ports:
       # Turn on HTTPS before you publish these ports to a network.

@@ -15,8 +15,8 @@ from loopback import free_port
 from waiting import wait_until
 
 HERE = Path(__file__).resolve().parent
-# Address of a container in its own network, from a range that is reserved for documentation.
-CONTAINER_ADDRESS = "192.0.2.2"
+# Address of a container in its own network, from the private range that Docker uses.
+CONTAINER_ADDRESS = "172.17.0.2"
 DEFAULT_KEYS = "cairnadmin:cairnadmin"
 TIMEOUT_SECONDS = 120
 

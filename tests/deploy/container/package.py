@@ -131,7 +131,7 @@ class DebianPackage(unittest.TestCase):
         s3 = self.client(system)
         self.assertIn(f"Secret key: {s3.keys.partition(':')[2]}", summary)
         self.assertNotIn("empty-store", system.shell("cairn admin status --json"))
-        self.assertIn('list_usable_buckets = "on"', system.shell(f"cat {CONFIG_FILE}"))
+        self.assertIn("state_directory", system.shell(f"cat {CONFIG_FILE}"))
         self.assertIn("30d", system.shell("cairn admin config show backup.retention"))
         system.shell("cairn admin config set backup.retention=90d")
         content = s3.put_and_get()
@@ -169,7 +169,7 @@ class DebianPackage(unittest.TestCase):
         content = s3.put_and_get()
         assert_refused("/srv/new", "may be in use")
         system.shell("cairn setup /var/lib/cairn")
-        self.assertNotIn("list_usable_buckets", system.shell(f"cat {CONFIG_FILE}"))
+        self.assertNotIn("state_directory", system.shell(f"cat {CONFIG_FILE}"))
         s3.assert_stored(content)
 
     def test_setup_installs_the_service_without_the_package(self) -> None:
