@@ -114,12 +114,9 @@ class Cluster(MachineTest):
         self.assertTrue(any(message["test"] for message in self.webhook.messages))
         self.assertEqual([process_ids(machine) for machine in self.three], self.first_process_ids)
 
-    def test_00_new_cluster_has_the_recommended_settings(self) -> None:
-        self.assertRegex(self.operate(f"{ADMIN} config show"), r"backup\.retention\W+30d")
+    def test_00_metrics_of_a_new_cluster_need_a_token(self) -> None:
         for url in metrics_urls(self.three[0]):
             self.assertIn("bearer token", run("curl", "--silent", url))
-        settings = self.three[0].shell("cat /etc/cairn/cluster/*.toml").splitlines()
-        self.assertLessEqual({'abort_uploads_after = "7d"', 'list_usable_buckets = "on"'}, set(settings))
 
     def test_01_every_machine_serves_the_same_objects(self) -> None:
         self.assertEqual([pool["profile"] for pool in self.status()["pools"]], ["4+2"])

@@ -4,7 +4,7 @@
 # Files of the directory that each machine gets. The optional ones have settings: a machine that
 # joins a cluster from before a setting must behave like the others.
 required_files=(id members root-keys.env master.key)
-optional_files=(metrics.token region abort-uploads-after list-usable-buckets storage-nodes)
+optional_files=(metrics.token region storage-nodes)
 
 check_directory() {
     [ -f "$1/members" ] || fail "$1 is not the directory of a cluster: create one with 'cairn-cluster up'"
@@ -27,7 +27,6 @@ create_directory() {
             >"$directory/root-keys.env"
     [ -s "$directory/master.key" ] || printf '%s\n' "$(random_hex 32)" >"$directory/master.key"
     printf '%s\n' "$(random_hex 16)" >"$directory/id"
-    echo 7d >"$directory/abort-uploads-after"
     # This file comes last, because it shows that the directory is complete.
     printf '%s\n' "$@" >"$directory/members"
     # No power cut may take the keys of a cluster that runs.

@@ -20,8 +20,6 @@ configuration() {
         -e "s|^members = .*|members = $(toml_list "${members[@]}")|" \
         -e "s|^directories = .*|directories = $(toml_list "$@")|" \
         -e "s|^region = .*|region = \"$(region)\"|" \
-        -e "s|^abort_uploads_after = .*|abort_uploads_after = \"$(packed_value abort-uploads-after 0ms)\"|" \
-        -e "s|^list_usable_buckets = .*|list_usable_buckets = \"$(packed_value list-usable-buckets auto)\"|" \
         -e "s|^storage_nodes = .*|storage_nodes = $(packed_value storage-nodes 0)|" \
         -e "s|^metrics_token_file|$([ -f "$scratch/metrics.token" ] || echo '#')&|" \
         "$prefix/share/cairn/$role.toml"

@@ -187,11 +187,9 @@ create_recommended_directory() {
             echo "$key" >"$directory/$file"
         done
     elif $starts; then
-        # A store that is taken over or restored has its own retention.
         touch "$directory/new"
     fi
     random_hex 32 >"$directory/metrics.token"
-    echo on >"$directory/list-usable-buckets"
     create_directory "$directory" "${founders[@]}"
 }
 
@@ -252,19 +250,10 @@ on_pending_roles() {
     on "$1" "$2" "${pending_roles[@]}" </dev/null
 }
 
-# Waits until a new cluster accepts writes, and stores its recommended settings.
+# Waits until a new cluster accepts writes.
 finish_new_cluster() {
     [ -e "$directory/new" ] || return 0
-    local machine=$first_member status
-    on "$machine" await_cluster </dev/null || fail "the cluster is not ready. Remove the cause, and repeat the command"
-    status=$(on "$machine" admin status --json </dev/null) || [ $? -eq 2 ] || fail "no status. Repeat the command"
-    # After an interruption, the operator may have chosen a longer retention. A shorter one would delete backups.
-    if [[ $status == *'"full_backup": null'* ]]; then
-        on "$machine" admin config set backup.retention=30d </dev/null >/dev/null ||
-            fail "backup.retention is not set. Repeat the command"
-    else
-        echo "cairn-cluster: warning: the cluster has a backup already, so backup.retention was not set to 30d" >&2
-    fi
+    on "$first_member" await_cluster </dev/null || fail "the cluster is not ready. Remove the cause, and repeat the command"
     rm "$directory/new"
 }
 
