@@ -1,18 +1,14 @@
-"""People see the buckets that they may use: in the console, and with a setting in ListBuckets."""
+"""People see the buckets that they may use: in the console, and unless a setting forbids it in ListBuckets."""
 
 import json
 import re
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
-from zipfile import ZipFile
 
 import pytest
 from botocore.exceptions import ClientError
 from servers import DevServer, Person
 from visitor import Visitor
-
-SETTING = {"CAIRN_S3_LIST_USABLE_BUCKETS": "on"}
 
 
 def listing(bucket: str, **members: Any) -> dict[str, Any]:
@@ -33,29 +29,17 @@ def listed(server: DevServer, person: Person) -> list[str]:
     return [bucket["Name"] for page in pages for bucket in page["Buckets"]]
 
 
-def test_only_the_console_lists_usable_buckets_by_default(server: DevServer, bucket: str) -> None:
-    person = server.iam_user([listing(bucket)])
-    assert shown(server, person) == [bucket]
+def test_only_the_console_lists_usable_buckets_if_the_setting_is_off(start_server: Callable[..., DevServer]) -> None:
+    server = start_server(env={"CAIRN_S3_LIST_USABLE_BUCKETS": "off"})
+    server.client("s3").create_bucket(Bucket="data")
+    person = server.iam_user([listing("data")])
+    assert shown(server, person) == ["data"]
     with pytest.raises(ClientError, match="AccessDenied"):
         listed(server, person)
 
 
-def test_import_of_identities_turns_the_setting_on(start_server: Callable[..., DevServer], tmp_path: Path) -> None:
-    server, ann = start_server(), Person("ann", "ann", "secret-of-ann")
-    server.client("s3").create_bucket(Bucket="data")
-    files = {"groups": {}, "group_mappings": {}, "svcaccts": {}}
-    files["policies"] = {"data": {"Version": "2012-10-17", "Statement": [listing("data")]}}
-    files["users"] = {"ann": {"secretKey": ann.secret_key, "status": "enabled"}}
-    files["user_mappings"] = {"ann": {"policy": "data"}}
-    with ZipFile(tmp_path / "export.zip", "w") as export:
-        for name, content in files.items():
-            export.writestr(f"iam-assets/{name}.json", json.dumps(content))
-    server.admin("import", "identities", str(tmp_path / "export.zip"))
-    assert listed(server, ann) == ["data"]
-
-
 def test_list_follows_all_policies(start_server: Callable[..., DevServer]) -> None:
-    server = start_server(env=SETTING)
+    server = start_server()
     s3, home = server.client("s3"), {"Condition": {"StringLike": {"s3:prefix": "home/${aws:username}/*"}}}
     for name in ("both", "closed", "folder", "home", "public", "team-a", "team-denied"):
         s3.create_bucket(Bucket=name)

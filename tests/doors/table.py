@@ -271,7 +271,8 @@ JOBS = [
          like="writes as the logging service, only into the targets that `check_log_target` allows"),
     Door("import of buckets", {"consumer": "Import"},
          span=ROOT_ONLY, like="has the cases of `imports.py`", hoard="is tried with every door in `greed.py`"),
-    Door("upkeep", {"worker": "convert abort-uploads coordinator sweep-tiers watch-tiers reclaim collect"},
+    Door("upkeep", {"worker": "convert abort-uploads coordinator sweep-tiers watch-tiers reclaim collect "
+                              "record-a-new-store"},
          span=NO_INPUT, like=NO_INPUT, hoard=NO_INPUT),
 ]
 # fmt: on

@@ -3,7 +3,7 @@
 import pages
 import yaml
 from cases import Case
-from releases import CHART, Object, Release, matrix, notes, pod_of, render, variables
+from releases import CHART, Object, Release, matrix, pod_of, render, variables
 
 MANUAL = pages.DOCS / "operate/kubernetes-buckets.md"
 EXTERNAL = {"externalConsole": "https://cairn.invalid:9001", "endpoint": "https://cairn.invalid:9000"}

@@ -3,7 +3,11 @@
 
 mod store;
 
+use std::sync::Arc;
+
+use cairn_cluster_client::TopologyCache;
 use cairn_dev_tests::lifecycle::{EXPIRE_NOW, expire_after, prefix_rule, rule};
+use cairn_runtime::{Metrics, Tasks};
 use cairn_testkit::wait::until;
 use cairn_types::lock::{BucketLock, LegalHold, Retention, RetentionMode};
 use cairn_types::namespace::data::{UploadKey, WriteCondition};
@@ -12,6 +16,7 @@ use cairn_types::object::{NewPart, NewUpload, ObjectHeaders};
 use cairn_types::settings::{ObjectSettings, SettingChange};
 use cairn_types::tag::Tags;
 use cairn_types::version::{NamedVersion, Versioning};
+use cairn_workers::UploadExpiry;
 use tokio::time::sleep;
 
 use self::store::{DAY, Store, key, object};
@@ -172,6 +177,26 @@ async fn uploads_and_objects_are_removed_only_while_the_collector_is_on() {
     store.wait_for(Store::upload_keys, &["other"]).await;
     store.wait_for(Store::keys, &[""; 0]).await;
     assert_eq!(store.counters().await, [0, 0, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn default_time_of_forgotten_uploads_applies_only_to_a_store_that_has_enabled_it() {
+    let store = Store::start().await;
+    create_upload(&store, "forgotten").await;
+    let expiry = UploadExpiry {
+        is_responsible: Arc::new(|_| true),
+        meta: store.meta.clone(),
+        topology: TopologyCache::load(store.meta.clone()).await.unwrap(),
+        metrics: Metrics::new(),
+        abort_after: 7 * DAY,
+        is_default: true,
+    };
+    let tasks = Tasks::new();
+    tasks.spawn("abort uploads", expiry.run());
+    sleep(40 * DAY).await;
+    assert_eq!(store.upload_keys().await, ["forgotten"]);
+    UploadExpiry::enable_default(&store.meta).await.unwrap();
+    store.wait_for(Store::upload_keys, &[""; 0]).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,7 +6,7 @@
 # - ROLE/MACHINE/, the certificates, for each role of a machine
 # - zones/MACHINE with the machine's zone
 # - pending/MACHINE with the roles that are not known to run yet
-# - new, until the new cluster has got its recommended settings
+# - new, until the new cluster accepts writes
 # shellcheck shell=bash
 
 up() {
@@ -155,7 +155,7 @@ check_everything() {
 record_plan() {
     local machine earlier
     umask 077
-    [ ${#founders[@]} -eq 0 ] || create_recommended_directory
+    [ ${#founders[@]} -eq 0 ] || create_first_directory
     mkdir -p "$directory"/{pending,zones}
     for machine in "${machines[@]}"; do
         if [ -z "${new_roles[$machine]:-}" ]; then
@@ -176,7 +176,7 @@ record_plan() {
 }
 
 # Creates the directory of a new cluster, with the settings that the manual recommends.
-create_recommended_directory() {
+create_first_directory() {
     local file key
     mkdir -p "$directory"
     if $keeps_data; then

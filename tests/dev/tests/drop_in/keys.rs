@@ -3,6 +3,9 @@
 use std::fs;
 use std::process::Command;
 
+use cairn_dev_tests::caller::{Caller, query_request};
+use cairn_dev_tests::connection::Response;
+use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{self, Options, Server};
 use cairn_dev_tests::tool;
@@ -29,6 +32,82 @@ fn all_well_known_pairs_work_with_one_warning_if_no_keys_are_set() {
     }
     assert!(!accepts(&server, "minioadmin", "rustfsadmin"));
     assert_eq!(server.log().matches("default keys").count(), 1);
+}
+
+/// Sends the console's form for signing in, on behalf of `client`.
+fn sign_in(console: &Caller, key: &str, client: &str) -> Response {
+    let page = console.send_as_is(Request::new("GET", "/sign-in"));
+    let cookie = page
+        .header("set-cookie")
+        .unwrap()
+        .split(';')
+        .next()
+        .unwrap();
+    let (_, token) = cookie.split_once('=').unwrap();
+    let request = Request::new("POST", "/sign-in")
+        .header("origin", format!("http://{}", console.address))
+        .header("cookie", cookie)
+        .header("x-real-ip", client)
+        .header("content-type", "application/x-www-form-urlencoded")
+        .body(format!("csrf={token}&access_key={key}&secret_key={key}"));
+    console.send_as_is(request)
+}
+
+#[test]
+fn well_known_keys_and_their_sessions_open_no_door_to_a_public_client() {
+    let (_scratch, options) = only_with(&[("CAIRN_S3_MINIO_API", "on")]);
+    let server = Server::start(&options);
+    let root = server.root().with_key("minioadmin", "minioadmin");
+    let console = root.at(options.console);
+    let session = root.with_credentials(&root.sts("GetSessionToken", &[]));
+    let user = root.create_user("ann");
+    root.send(Request::new("PUT", "/bucket")).ok();
+    let list = || Request::new("GET", "/bucket");
+    let identity = || query_request("sts", "GetCallerIdentity", &[]);
+    let admin = |path| Request::new("GET", path).service("cairn-admin").unsigned();
+    let control = || Request::new("GET", "/_cairn/faults");
+    for (caller, request) in [
+        (&root, root.sign(list())),
+        (&root, root.presign(list())),
+        (&root, root.upload_form("bucket", "key")),
+        (&root, root.sign(query_request("iam", "ListUsers", &[]))),
+        (&root, root.sign(identity())),
+        (
+            &root,
+            root.sign(Request::new("GET", "/minio/admin/v3/list-canned-policies")),
+        ),
+        (&root, root.with_basic(control())),
+        (&session, session.sign(list())),
+        (&session, session.presign(list())),
+        (&console, console.sign(admin("/admin/v1/accounts"))),
+        (&console, console.sign(admin("/admin/v1/stop"))),
+        (&console, console.with_basic(control())),
+    ] {
+        let from = |client| caller.send_as_is(request.clone().header("x-forwarded-for", client));
+        from("100.64.0.7").ok();
+        let refusal = from("192.0.2.7");
+        assert_eq!(refusal.status, 403, "{}", request.target());
+        assert_contains(&refusal.text(), &["only from loopback and private"]);
+    }
+    user.send(identity().header("x-forwarded-for", "192.0.2.7"))
+        .ok();
+
+    assert_contains(
+        &sign_in(&console, "test", "192.0.2.7").text(),
+        &["only from loopback and private"],
+    );
+    let signed_in = sign_in(&console, "test", "10.0.0.7");
+    let cookie = signed_in
+        .header("set-cookie")
+        .unwrap()
+        .split(';')
+        .next()
+        .unwrap();
+    let statuses = ["10.0.0.7", "192.0.2.7"].map(|client| {
+        let page = Request::new("GET", "/create-bucket").header("cookie", cookie);
+        console.send_as_is(page.header("x-real-ip", client)).status
+    });
+    assert_eq!(statuses, [200, 403]);
 }
 
 #[test]

@@ -59,9 +59,9 @@ fn certificate_that_ends_or_cannot_be_loaded_is_reported_until_it_is_replaced() 
 }
 
 #[test]
-fn metrics_can_be_kept_on_the_machine() {
+fn metrics_stay_on_the_machine_by_default() {
     let (_scratch, options) = serve(1);
-    let server = Server::start(&options.env("CAIRN_CONSOLE_PUBLIC_METRICS", "false"));
+    let server = Server::start(&options);
     let console = server.root().at(server.options().console);
     let requests = [
         Request::new("GET", "/metrics"),
