@@ -24,6 +24,20 @@ const ENTRIES_MAX: i32 = 2000;
 /// Attributes with an entry's immutable id: the standard one, and those of Active Directory and 389 DS.
 const ID_ATTRIBUTES: [&str; 3] = ["entryUUID", "objectGUID", "nsUniqueId"];
 
+/// Attributes that mark a disabled account: in Active Directory, in 389 DS, and in the password policy of `OpenLDAP`.
+const STATE_ATTRIBUTES: [&str; 3] = [
+    "userAccountControl",
+    "nsAccountLock",
+    "pwdAccountLockedTime",
+];
+
+/// Bit `ACCOUNTDISABLE` of `userAccountControl`.
+const DISABLED_FLAG: u32 = 0x2;
+
+/// Value of `pwdAccountLockedTime` for a lock by an administrator. Any other comes from wrong passwords, with which a
+/// stranger must not end sessions.
+const PERMANENT_LOCK: &str = "000001010000Z";
+
 /// Result codes `busy` and `unavailable`. All other failures of a user's bind look like a wrong password.
 const TRANSIENT_CODES: [u32; 2] = [51, 52];
 
@@ -94,6 +108,7 @@ impl Directory {
         let config = &self.config;
         let mut attributes = vec![config.username_attribute.as_str(), "memberOf", "objectSid"];
         attributes.extend(ID_ATTRIBUTES);
+        attributes.extend(STATE_ATTRIBUTES);
         let entries = self
             .search(
                 ldap,
@@ -105,6 +120,9 @@ impl Directory {
         let [entry] = entries.as_slice() else {
             return Ok(None);
         };
+        if is_disabled(entry) {
+            return Ok(None);
+        }
         // Directories also ignore spaces and Unicode variants. Each such spelling would have its own limit.
         let mut names = values(entry, &config.username_attribute);
         let name = names.find(|stored| stored.to_lowercase() == name.to_lowercase());
@@ -271,6 +289,19 @@ pub(super) fn member_of(entry: &SearchEntry) -> io::Result<Vec<String>> {
         ));
     }
     Ok(values(entry, "memberOf").cloned().collect())
+}
+
+/// Whether an administrator has disabled the account. No default filter can check that, because a filter with an
+/// attribute that the directory does not know matches nobody.
+pub(super) fn is_disabled(entry: &SearchEntry) -> bool {
+    let [flags, lock, lock_time] = STATE_ATTRIBUTES;
+    let has_flag = |text: &String| {
+        text.parse()
+            .is_ok_and(|bits: u32| bits & DISABLED_FLAG != 0)
+    };
+    values(entry, flags).any(has_flag)
+        || values(entry, lock).any(|text| text.eq_ignore_ascii_case("true"))
+        || values(entry, lock_time).any(|text| text == PERMANENT_LOCK)
 }
 
 fn id_of(entry: &SearchEntry, name: &str) -> String {

@@ -7,7 +7,7 @@ use cairn_runtime::{ManualClock, Secret, SystemClock, Tasks};
 use cairn_types::time::Timestamp;
 use tokio::net::TcpListener;
 
-use super::directory::{group_filter, member_of, user_filter};
+use super::directory::{group_filter, is_disabled, member_of, user_filter};
 use super::{Ldap, LoginError, OUTAGE_GRACE, network};
 use crate::LdapConfig;
 
@@ -123,5 +123,24 @@ fn range_of_groups_is_not_taken_for_all_of_them() {
             bin_attrs: [].into(),
         };
         assert_eq!(member_of(&entry).ok().map(|groups| groups.len()), count);
+    }
+}
+
+#[test]
+fn account_counts_as_disabled_by_an_administrator_but_not_by_wrong_passwords() {
+    for (attribute, value, expected) in [
+        ("userAccountControl", "512", false),
+        ("userAccountControl", "514", true),
+        ("nsaccountlock", "FALSE", false),
+        ("nsaccountlock", "TRUE", true),
+        ("pwdAccountLockedTime", "20260101120000Z", false),
+        ("pwdAccountLockedTime", "000001010000Z", true),
+    ] {
+        let entry = ldap3::SearchEntry {
+            dn: String::new(),
+            attrs: [(attribute.to_owned(), vec![value.to_owned()])].into(),
+            bin_attrs: [].into(),
+        };
+        assert_eq!(is_disabled(&entry), expected, "{attribute} {value}");
     }
 }
