@@ -71,7 +71,7 @@ use crate::local_server::LocalServer;
 use crate::text::{Text, write_stdout};
 use crate::{ca, target};
 
-pub use disks::confirm_warning;
+pub use consent::require_consent;
 use status::FullStatus;
 pub use status::safety::safety_lines;
 

@@ -127,7 +127,7 @@ class DebianPackage(unittest.TestCase):
     def test_setup_replaces_the_unused_store_and_later_changes_only_what_differs(self) -> None:
         system = self.boot()
         self.client(system)
-        summary = system.shell("mkdir -p /srv/a /srv/b /opt/c; cairn setup /srv/a/cairn /srv/b/cairn")
+        summary = system.shell("mkdir -p /srv/a /srv/b /opt/c; cairn setup --yes /srv/a/cairn /srv/b/cairn")
         s3 = self.client(system)
         self.assertIn(f"Secret key: {s3.keys.partition(':')[2]}", summary)
         self.assertNotIn("empty-store", system.shell("cairn admin status --json"))
@@ -164,6 +164,7 @@ class DebianPackage(unittest.TestCase):
         assert_refused("/srv/new /srv/full", "contains photos")
         assert_refused("/srv/typo/cairn", "does not exist")
         assert_refused("/srv/private/cairn", "may not enter")
+        assert_refused("/srv/new /srv/other", "--yes")
         assert_refused("/tmp/cairn", "cannot keep data")
         assert_refused("/srv/new --address :9001", "different ports")
         content = s3.put_and_get()

@@ -23,4 +23,7 @@ pub struct SetupArguments {
     /// Do not start the service now, so that `cairn recover` can come first.
     #[arg(long)]
     pub no_start: bool,
+    /// Use the directories even if several are on one disk. Without a terminal, the command needs this then.
+    #[arg(long)]
+    pub yes: bool,
 }

@@ -47,3 +47,12 @@ pub(super) fn prompt(question: &str) -> Result<()> {
     ensure!(is_agreed, "nothing was changed");
     Ok(())
 }
+
+/// Shows a preview, and waits for the operator's decision, for a command that has `--yes` but no `--dry-run`.
+///
+/// # Errors
+/// When the operator does not agree, or there is neither a terminal nor `--yes`.
+pub fn require_consent(yes: bool, preview: &str) -> Result<()> {
+    let dry_run = false;
+    Consent { dry_run, yes }.require(preview)
+}

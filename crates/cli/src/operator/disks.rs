@@ -130,10 +130,7 @@ fn confirm(check: Result<DiskCheck>) -> Result<()> {
 }
 
 /// Shows a warning about a directory. In a terminal, also waits for the operator's decision.
-///
-/// # Errors
-/// When the operator does not agree.
-pub fn confirm_warning(warning: &str) -> Result<()> {
+fn confirm_warning(warning: &str) -> Result<()> {
     report_line(&format!("warning: {warning}"));
     if is_interactive() {
         prompt("Use it anyway?")?;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
 use cairn_cli::arguments::SetupArguments;
-use cairn_cli::operator::confirm_warning;
+use cairn_cli::operator::require_consent;
 use cairn_config::Config;
 use cairn_config::installed::{CONFIG_FILE, KEYS_FILE, VARIABLES_FILE};
 use cairn_startup::system::paths::canonical;
@@ -172,7 +172,7 @@ fn check_new_store(config: &Config, named: &[PathBuf], arguments: &SetupArgument
             used.path.display()
         );
     }
-    checks::shared_disk(named).map_or(Ok(()), |warning| confirm_warning(&warning))
+    checks::shared_disk(named).map_or(Ok(()), |risk| require_consent(arguments.yes, &risk))
 }
 
 /// Decides what becomes of the service's store, and returns the named directories that are not part of it.
