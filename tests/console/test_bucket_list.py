@@ -65,7 +65,7 @@ def test_list_follows_all_policies(start_server: Callable[..., DevServer]) -> No
 
 @pytest.mark.full
 def test_search_among_too_many_buckets_is_reported_as_partial(start_server: Callable[..., DevServer]) -> None:
-    server = start_server("--in-memory", env=SETTING, directories=0)
+    server = start_server("--in-memory", directories=0)
     s3, person = server.client("s3"), server.iam_user([listing("many-1001")])
     for number in range(1_002):
         s3.create_bucket(Bucket=f"many-{number:04}")

@@ -186,7 +186,7 @@ def found(store: Cluster, safe: Path) -> None:
     store.wait_until_ready(store.names())
     wait_until(lambda: store.placed_nodes() == set(store.names("storage")), "all nodes are in placement groups")
     store.admin("key", "create", KMS_KEY)
-    store.admin("storage-class", "set", "STANDARD_IA", "--profile", "2+1")
+    store.admin("storage-class", "set", "STANDARD_IA", "--profile", "2+1", "--yes")
 
 
 def work_until_destroyed(run: Run, store: Cluster, layout: Layout, tenants: Tenants, totals: Counter[str]) -> Loss:

@@ -140,7 +140,7 @@ def restores_during_work(run: Run) -> None:
             run.expect("converted", "transitioned", "moved")
             for number, backup in enumerate(run.schedule(["backup-works", "backup-away"], run.scaled(50))):
                 cluster.admin("collector", "on")
-                cluster.admin("storage-class", "set", "STANDARD_IA", "--profile", ("2+1", "2+2")[number % 2])
+                cluster.admin("storage-class", "set", "STANDARD_IA", "--yes", "--profile", ("2+1", "2+2")[number % 2])
                 untouched += history.store(3, 200 * KIB)
                 deleted = history.store(3, 200 * KIB)
                 cluster.admin("backup", "now", "--wait", exit_codes=(0, 2))

@@ -31,6 +31,7 @@ fn class_stays_on_its_nodes_through_an_outage_growth_and_a_drain() {
         "STANDARD_IA",
         "--profile=1+1",
         "--disk-class=hdd",
+        "--yes",
     ]);
     let client = first_client(&cluster);
     let bucket = create_buckets(&runtime, &cluster, "classes", 1).remove(0);

@@ -48,10 +48,12 @@ fn status_convert_drain_and_what_if_keep_classes_of_disks_apart() {
         ("GLACIER --profile 2+1 --disk-class hdd", "of class hdd"),
         ("GLACIER --profile 1+1 --disk-class HDD", "not a valid name"),
     ] {
-        let line = format!("storage-class set {arguments}");
+        let line = format!("storage-class set {arguments} --yes");
         assert_refused(&server, &words(&line), reason);
     }
-    let set = words("storage-class set standard_ia --profile 1+1 --disk-class hdd");
+    let mut set = words("storage-class set standard_ia --profile 1+1 --disk-class hdd");
+    assert_refused(&server, &set, "--yes");
+    set.push("--yes");
     assert_eq!(admin_json(&server, &set), admin_json(&server, &set));
     let lines = [
         "class hdd: 2 disks; 0 B used",

@@ -2,10 +2,12 @@
 
 use anyhow::Result;
 use cairn_admin::storage_classes::{ClassChange, ClassMapping, LIST_PATH, MAP_PATH, Target};
-use cairn_types::storage_class::disk_class_name;
+use cairn_types::cluster::Profile;
+use cairn_types::storage_class::{StorageClass, disk_class_name};
 use clap::{ArgGroup, Subcommand};
 
 use super::{Cli, report_line, request};
+use crate::operator::require_consent;
 use crate::text::Table;
 
 #[derive(Debug, Subcommand)]
@@ -29,6 +31,9 @@ pub(crate) enum StorageClassCommand {
         /// Name of a tier that all metadata nodes have in their settings, as `[tiers.NAME]`.
         #[arg(long, value_name = "NAME")]
         tier: Option<String>,
+        /// Accept a profile with less parity than that of STANDARD. Without a terminal, the command needs this then.
+        #[arg(long)]
+        yes: bool,
     },
     /// Store new objects of a storage class like those of STANDARD.
     ///
@@ -52,7 +57,11 @@ pub(super) fn run(cli: &Cli, command: Option<&StorageClassCommand>) -> Result<()
             profile,
             disk_class,
             tier,
+            yes,
         } => {
+            if let Some(profile) = profile {
+                confirm_parity(cli, class, profile, *yes)?;
+            }
             let pool = profile.clone().map(|profile| Target::Pool {
                 profile,
                 disk_class: disk_class.clone().unwrap_or_default(),
@@ -70,6 +79,25 @@ pub(super) fn run(cli: &Cli, command: Option<&StorageClassCommand>) -> Result<()
 fn warn(mapping: &ClassMapping) {
     if let Some(warning) = &mapping.warning {
         report_line(&format!("warning: {warning}"));
+    }
+}
+
+/// Requires the operator's consent to a profile with less parity than that of `STANDARD`. The server rejects an invalid one.
+fn confirm_parity(cli: &Cli, class: &str, typed: &str, yes: bool) -> Result<()> {
+    let all: Vec<ClassMapping> = request(cli.api.get(LIST_PATH))?;
+    let standard = all
+        .iter()
+        .find(|mapping| mapping.class == StorageClass::Standard.name());
+    let standard = standard.and_then(|mapping| Profile::parse(&mapping.profile).ok());
+    match (Profile::parse(typed), standard) {
+        (Ok(chosen), Some(standard)) if chosen.m() < standard.m() => require_consent(
+            yes,
+            &format!(
+                "With {chosen}, objects of {class} survive fewer failed disks than those of STANDARD with {standard}. \
+                 Lifecycle rules and `convert` move existing objects there too."
+            ),
+        ),
+        _ => Ok(()),
     }
 }
 

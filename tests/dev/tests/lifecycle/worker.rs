@@ -45,7 +45,14 @@ fn stalled_tier_delays_neither_expiry_nor_other_transitions() {
             .env("CAIRN_TIERS_COLD_SECRET_KEY_FILE", secret.to_str().unwrap())
     });
     store.admin(&["storage-class", "set", "GLACIER", "--tier", "cold"]);
-    store.admin(&["storage-class", "set", "GLACIER_IR", "--profile", "1+0"]);
+    store.admin(&[
+        "storage-class",
+        "set",
+        "GLACIER_IR",
+        "--profile",
+        "1+0",
+        "--yes",
+    ]);
     let cold = |number| put(&format!("cold/{number}")).header("x-amz-storage-class", "GLACIER");
     store.send_all((0..150).map(cold));
     let _unanswered = wait::poll(TIMEOUT, || tier.accept().ok()).unwrap();

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::fixture::{BUCKET, MIB};
 
-const MAP_CLASS: &str = "storage-class set GLACIER_IR --profile 2+1 --disk-class hdd";
+const MAP_CLASS: &str = "storage-class set GLACIER_IR --profile 2+1 --disk-class hdd --yes";
 
 #[test]
 fn writes_and_transitions_put_shards_on_the_disks_of_the_class_while_reads_go_on() {
@@ -165,7 +165,7 @@ fn impossible_mappings_are_refused_with_the_reason() {
         ),
         ("STANDARD --profile 1+1", "STANDARD cannot be mapped"),
     ] {
-        let command = format!("storage-class set {arguments}");
+        let command = format!("storage-class set {arguments} --yes");
         let ran = server.admin(&command.split(' ').collect::<Vec<_>>());
         assert_eq!(ran.status.code(), Some(1), "{arguments}");
         assert!(ran.stderr.contains(reason), "{}", ran.stderr);
