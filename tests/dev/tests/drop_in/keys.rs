@@ -104,7 +104,9 @@ fn well_known_keys_and_their_sessions_open_no_door_to_a_public_client() {
         .next()
         .unwrap();
     let statuses = ["10.0.0.7", "192.0.2.7"].map(|client| {
-        let page = Request::new("GET", "/create-bucket").header("cookie", cookie);
+        let page = Request::new("GET", "/")
+            .header("accept", "text/html")
+            .header("cookie", cookie);
         console.send_as_is(page.header("x-real-ip", client)).status
     });
     assert_eq!(statuses, [200, 403]);
