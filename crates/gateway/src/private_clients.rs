@@ -24,11 +24,11 @@ pub const WELL_KNOWN_KEY_IS_REFUSED: &str = "Well-known keys such as cairnadmin 
 /// Whether a request comes from a private network. The listener of the console's port passes the address of the
 /// connection as a `SocketAddr` among the extensions. A request of unknown origin counts as public.
 pub fn is_from_private_client(parts: &Parts) -> bool {
-    match (parts.extensions.get(), parts.extensions.get()) {
-        (Some(RequestOrigin { is_private, .. }), _) => *is_private,
-        (None, Some(peer)) => is_private(SocketAddr::ip(peer)) && reports_private(&parts.headers),
-        (None, None) => false,
+    if let Some(origin) = parts.extensions.get::<RequestOrigin>() {
+        return origin.is_private;
     }
+    let peer = parts.extensions.get::<SocketAddr>();
+    peer.is_some_and(|peer| is_private(peer.ip())) && reports_private(&parts.headers)
 }
 
 /// Whether an address is loopback, private (RFC 1918, RFC 4193), link-local or shared (RFC 6598).
