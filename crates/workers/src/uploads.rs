@@ -80,7 +80,8 @@ impl UploadExpiry {
                 Interval::Pause(interval),
                 NoGroups,
                 DiskNeed::KeptAwake,
-            );
+            )
+            .at_once();
             loop {
                 if let Err(error) = job.run(self.search()).await {
                     tracing::debug!(%error, "failed to search for forgotten uploads");

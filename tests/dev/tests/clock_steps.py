@@ -88,6 +88,9 @@ class ClockSteps(unittest.TestCase):
     def logs(self):
         return [entry["Key"] for entry in self.s3.list_objects_v2(Bucket="logs").get("Contents", [])]
 
+    def has_upload(self):
+        return "Uploads" in self.s3.list_multipart_uploads(Bucket="vault")
+
     def wait_for_lifecycle(self):
         """Waits until the worker has looked at all keys under their rule."""
 
@@ -105,6 +108,7 @@ class ClockSteps(unittest.TestCase):
     def test_year_ahead_destroys_nothing_until_it_is_confirmed(self):
         with self.running(0):
             version = self.fill()
+            self.s3.create_multipart_upload(Bucket="vault", Key="forgotten")
             self.clock.set(YEAR)
             self.wait_for_finding("clock-stepped")
             self.assertFalse(self.is_deleted(version))
@@ -118,9 +122,13 @@ class ClockSteps(unittest.TestCase):
         with self.running(YEAR):
             self.assertFalse(self.is_deleted(version))
             self.wait_for_finding("clock-stepped")
+            self.assertTrue(self.has_upload())
             self.confirm()
             self.assertTrue(self.is_deleted(version))
             wait_until(lambda: not self.logs(), "the object has expired")
+        # The search for forgotten uploads runs at the start, and then each hour.
+        with self.running(YEAR):
+            wait_until(lambda: not self.has_upload(), "the new store has aborted the upload by default")
 
     def test_one_command_repairs_a_store_whose_clock_is_in_the_future(self):
         with self.running(YEAR):
