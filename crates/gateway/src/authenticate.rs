@@ -45,7 +45,7 @@ impl Gateway {
             // Boxed to keep the futures of requests small.
             return Box::pin(self.verify_continuation(&claim, signer, class)).await;
         }
-        self.verify_claim(&claim, class).await
+        self.verify_claim(parts, &claim, class).await
     }
 
     /// Verifies the signature of a call that is part of a running request of `signer`.
@@ -70,6 +70,7 @@ impl Gateway {
     /// Verifies a parsed signature for S3.
     pub(crate) async fn verify_claim(
         &self,
+        parts: &Parts,
         claim: &RequestClaim<'_>,
         class: RateClass,
     ) -> Result<Authenticated, ApiError> {
@@ -77,7 +78,7 @@ impl Gateway {
         let verify = |credential| self.authenticator.verify_claim(claim, credential, now);
         let key = claim.access_key();
         let token = claim.session_token();
-        self.verify_signer(S3_SERVICE, class, key, token, verify)
+        self.verify_signer(parts, S3_SERVICE, class, key, token, verify)
             .await
     }
 
@@ -85,13 +86,14 @@ impl Gateway {
     /// caller is anonymous.
     pub(crate) async fn authenticate_form(
         &self,
+        parts: &Parts,
         fields: &Fields,
     ) -> Result<Authenticated, ApiError> {
         let claim = self.authenticator.parse_form_claim(fields)?;
         let verify = |credential| self.authenticator.verify_form_claim(&claim, credential);
         let key = claim.access_key();
         let token = claim.session_token();
-        self.verify_signer(S3_SERVICE, RateClass::Data, key, token, verify)
+        self.verify_signer(parts, S3_SERVICE, RateClass::Data, key, token, verify)
             .await
     }
 
@@ -100,9 +102,10 @@ impl Gateway {
     /// request rate of its account.
     ///
     /// # Errors
-    /// Those of `verify`; `InvalidToken`, `ExpiredToken`, `SlowDown`; or the identities are unavailable.
+    /// Those of `verify`; `AccessDenied`, `InvalidToken`, `ExpiredToken`, `SlowDown`; or the identities are unavailable.
     pub(crate) async fn verify_signer(
         &self,
+        parts: &Parts,
         service: &'static str,
         class: RateClass,
         access_key: Option<&str>,
@@ -120,6 +123,7 @@ impl Gateway {
         note::access_key(access_key);
         let verified = verify(Some(signer.credential.clone()))?;
         note::caller(&verified);
+        self.check_key_reach(parts, &signer).await?;
         if !self.identities.is_confirmed(&signer).await? {
             return Err(Code::InvalidToken.into());
         }

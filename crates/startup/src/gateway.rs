@@ -14,7 +14,7 @@ use std::time::Duration;
 use cairn_admin::listener::AdminListener;
 use cairn_admin::{Admin, Outbound, WebsiteUrl};
 use cairn_backup::histories::QuietWrites;
-use cairn_config::{BaseUrl, Config, S3Section, Toggle};
+use cairn_config::{BaseUrl, Config, RootCredentials, S3Section, Toggle};
 use cairn_console::Pages;
 use cairn_engine::Engine;
 use cairn_events::Notifier;
@@ -245,13 +245,14 @@ fn gateway_config(
         domains: config.s3.domains.clone(),
         block_public_access: config.s3.block_public_access,
         root_lists_all_buckets: config.s3.root_lists_all_buckets,
-        lists_usable_buckets: config.s3.list_usable_buckets.forced(),
+        lists_usable_buckets: config.s3.list_usable_buckets != Toggle::Off,
         allows_customer_keys_without_tls: config.s3.allow_sse_c_without_tls,
         counts_all_usage: config.s3.usage_metrics,
         signatures: Signatures {
             accepts_version_two: config.s3.signature_v2 != Toggle::Off,
             expires_code: Dialect::from(config.s3.dialect).presigned_expiry_out_of_range(),
         },
+        is_well_known_pair: RootCredentials::is_well_known_pair,
         idle_timeout: Duration::from_millis(config.s3.idle_timeout_ms),
         drain_delay: Duration::from_millis(config.s3.drain_delay_ms),
         active_storage: ActiveStorageConfig {

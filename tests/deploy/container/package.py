@@ -127,11 +127,11 @@ class DebianPackage(unittest.TestCase):
     def test_setup_replaces_the_unused_store_and_later_changes_only_what_differs(self) -> None:
         system = self.boot()
         self.client(system)
-        summary = system.shell("mkdir -p /srv/a /srv/b /opt/c; cairn setup /srv/a/cairn /srv/b/cairn")
+        summary = system.shell("mkdir -p /srv/a /srv/b /opt/c; cairn setup --yes /srv/a/cairn /srv/b/cairn")
         s3 = self.client(system)
         self.assertIn(f"Secret key: {s3.keys.partition(':')[2]}", summary)
         self.assertNotIn("empty-store", system.shell("cairn admin status --json"))
-        self.assertIn('list_usable_buckets = "on"', system.shell(f"cat {CONFIG_FILE}"))
+        self.assertIn("state_directory", system.shell(f"cat {CONFIG_FILE}"))
         self.assertIn("30d", system.shell("cairn admin config show backup.retention"))
         system.shell("cairn admin config set backup.retention=90d")
         content = s3.put_and_get()
@@ -164,12 +164,13 @@ class DebianPackage(unittest.TestCase):
         assert_refused("/srv/new /srv/full", "contains photos")
         assert_refused("/srv/typo/cairn", "does not exist")
         assert_refused("/srv/private/cairn", "may not enter")
+        assert_refused("/srv/new /srv/other", "--yes")
         assert_refused("/tmp/cairn", "cannot keep data")
         assert_refused("/srv/new --address :9001", "different ports")
         content = s3.put_and_get()
         assert_refused("/srv/new", "may be in use")
         system.shell("cairn setup /var/lib/cairn")
-        self.assertNotIn("list_usable_buckets", system.shell(f"cat {CONFIG_FILE}"))
+        self.assertNotIn("state_directory", system.shell(f"cat {CONFIG_FILE}"))
         s3.assert_stored(content)
 
     def test_setup_installs_the_service_without_the_package(self) -> None:

@@ -84,7 +84,7 @@ impl Gateway {
             let token = session_token(&parts.headers, &query)?;
             let verify = |credential| claim.verify(credential);
             return self
-                .verify_signer(S3_SERVICE, RateClass::Data, key, token, verify)
+                .verify_signer(parts, S3_SERVICE, RateClass::Data, key, token, verify)
                 .await;
         }
         let (verified, signer) = self.verify_signature(parts, body).await?;
@@ -120,7 +120,7 @@ impl Gateway {
         }
         let query = Query::default();
         let claim = (self.authenticator).parse_claim_with_body(parts, &query, body_sha256)?;
-        let (verified, signer) = self.verify_claim(&claim, RateClass::Data).await?;
+        let (verified, signer) = self.verify_claim(parts, &claim, RateClass::Data).await?;
         let version = verified.signature_method().map(|method| method.version);
         if version == Some(SignatureVersion::Two) {
             let message = "Signature Version 2 does not cover the body. Sign with Version 4.";

@@ -142,7 +142,14 @@ impl Gateway {
         let key = claim.access_key();
         let token = claim.session_token();
         let (verified, signer) = self
-            .verify_signer(S3_SERVICE, RateClass::Administration, key, token, verify)
+            .verify_signer(
+                parts,
+                S3_SERVICE,
+                RateClass::Administration,
+                key,
+                token,
+                verify,
+            )
             .await?;
         // Version 2 does not sign the parameters, and applications presign URLs with paths that others choose.
         let authorization = parts.headers.get(http::header::AUTHORIZATION);
