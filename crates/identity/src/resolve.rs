@@ -312,7 +312,12 @@ impl<'a> Resolver<'a> {
 
 fn stored_owner<'a>(directory: &'a Directory, id: &str) -> Option<&'a Arc<User>> {
     let user = directory.stored_user(&CanonicalId::parse(id).ok()?)?;
-    User::table(directory).get(&user.entity.id)
+    shared(directory, user)
+}
+
+/// Returns the directory's own handle of a record.
+fn shared<'a, R: Record>(directory: &'a Directory, record: &R) -> Option<&'a Arc<R>> {
+    R::table(directory).get(&record.entity().id)
 }
 
 fn web_identity(account: &AccountNumber, token: &Token) -> Option<WebIdentity> {

@@ -83,7 +83,10 @@ impl Site for ClusterDirectory {
             return request(api.get(secrets::PATH));
         }
         let list = |machine: &Machine| machine.run("cairn-cluster admin key secrets --json").ok();
-        let output = self.machines().find_map(list);
+        let output = self
+            .machines()
+            .iter()
+            .find_map(|(machine, _)| list(machine));
         serde_json::from_str(&output.context("no gateway responds")?).context("parse the secrets")
     }
 
