@@ -177,7 +177,8 @@ impl Keeper {
                 outcome.revision = progress.record.revision;
                 tracing::info!(settings = ?outcome.changed, "changed the store's settings");
             }
-            self.leave_destination(change, &progress.record).await?;
+            self.leave_destination(change, &progress.record, &mut outcome)
+                .await?;
             Ok(outcome)
         })
     }

@@ -5,7 +5,7 @@ use cairn_admin_api::backup::describe_place;
 use cairn_census::backup_places::BackupPlaces;
 use cairn_config::store_wide::{Area, is_within};
 
-use crate::change::Change;
+use crate::change::{Change, ChangeOutcome};
 use crate::keeper::Keeper;
 use crate::record::{Record, is_same};
 
@@ -44,7 +44,7 @@ impl Keeper {
         };
         if let Some(left) = present.filter(|place| place.points > 0 && !returns(&place.location)) {
             lines.push(format!(
-                "this leaves {} behind: Cairn no longer checks or deletes them, and keeps the archived objects and \
+                "this leaves behind {}: Cairn no longer checks or deletes them, and keeps the archived objects and \
                  master keys that they may need until you run `cairn admin backup forget --place`",
                 describe_place(&left)
             ));
@@ -57,6 +57,7 @@ impl Keeper {
         &self,
         change: &Change,
         record: &Record,
+        outcome: &mut ChangeOutcome,
     ) -> Result<(), ChangeError> {
         if change.test.is_some() || !self.ends_backups(change, record) {
             return Ok(());
@@ -67,6 +68,9 @@ impl Keeper {
             if places.present.is_some() {
                 places.leave();
                 places.store(&records).await?;
+                if !outcome.changed.iter().any(|name| name == DESTINATION) {
+                    outcome.changed.push(DESTINATION.to_owned());
+                }
             }
             Ok::<_, ChangeError>(())
         };
