@@ -61,6 +61,23 @@ class Keys(unittest.TestCase):
             keys,
         )
 
+    def test_private_ca_of_a_backup_reaches_the_list_and_stays_for_the_restore(self) -> None:
+        self.set_up_machine("meta")
+        result = self.shell(
+            f"""
+            . {PARTS}/remote.sh :
+            settings=machine state=state
+            as_cairn() {{ "$@"; }}
+            chgrp() {{ :; }}
+            cairn() {{ [[ $* == *--ca-file* ]] && cat "${{@: -1}}"; }}
+            (list_backups s3://backups CERTIFICATE endpoint=https://s3 <<<secret)
+            (name_bucket CERTIFICATE endpoint=https://s3 <<<secret)
+            restore_point s3://backups 1000 private-ca
+            """
+        )
+        self.assertEqual(result.stdout.split(), ["CERTIFICATE"] * 2, result.stderr)
+        self.assertIn('ca_file = "machine/backup-ca.crt"', (self.machine / "meta.toml").read_text())
+
     def set_up_machine(self, *roles: str) -> None:
         (self.machine / "root-keys.env").write_text(ROOT_KEYS)
         (self.machine / "master.key").write_text("0f")

@@ -418,7 +418,7 @@ restore_everything() {
     for machine in "${metas[@]}"; do
         [ -z "$secret_file" ] || on "$machine" name_bucket "$ca" "destination=$from" "${bucket[@]}" <"$secret_file"
     done
-    on "$target" restore_point "$from" "$number" "$ca" </dev/null ||
+    on "$target" restore_point "$from" "$number" "${ca:+private-ca}" </dev/null ||
         fail "the backup is not restored. Remove the cause, and repeat the command"
 }
 

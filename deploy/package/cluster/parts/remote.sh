@@ -377,32 +377,24 @@ explain_outage() {
     journalctl --unit cairn-meta --lines 5 --output cat --no-pager
 }
 
-# Sets `ca_file` to a new file that the user `cairn` can read, with the certificates in the argument; without any, to ''.
-# That file and `secret` are deleted at the end.
-receive_ca() {
-    ca_file='' secret=''
-    trap 'rm -f "$ca_file" "$secret"' EXIT
-    [ -n "$1" ] || return 0
-    ca_file=$(as_cairn mktemp)
-    as_cairn tee "$ca_file" >/dev/null <<<"$1"
-}
-
 # Lists the backups at a place, by default that of the settings. The second argument may have the certificates of its CA.
 # The other arguments are settings of a bucket, as in endpoint=URL, whose secret key is then on standard input.
 list_backups() {
-    local from=$1 setting name
-    receive_ca "$2"
+    local from=$1 certificates=$2 setting name
     shift 2
     for setting; do
         name=${setting%%=*}
         export "CAIRN_BACKUP_${name^^}=${setting#*=}"
     done
     if [ $# -gt 0 ]; then
-        secret=$(as_cairn mktemp)
-        as_cairn tee "$secret" >/dev/null
-        export CAIRN_BACKUP_SECRET_KEY_FILE=$secret
+        scratch=$(as_cairn mktemp -d)
+        trap 'rm -rf "$scratch"' EXIT
+        as_cairn tee "$scratch/secret" >/dev/null
+        as_cairn tee "$scratch/ca.crt" >/dev/null <<<"$certificates"
+        export CAIRN_BACKUP_SECRET_KEY_FILE=$scratch/secret
     fi
-    as_cairn cairn restore --config "$settings/meta.toml" ${from:+--from "$from"} ${ca_file:+--ca-file "$ca_file"} --list
+    as_cairn cairn restore --config "$settings/meta.toml" ${from:+--from "$from"} --list \
+        ${certificates:+--ca-file "$scratch/ca.crt"}
 }
 
 # Writes settings of a bucket into the file of the metadata node, because any of them may have to read the backup. The
@@ -474,14 +466,13 @@ restore_metadata() {
     as_cairn cairn admin restore-metadata --config "$settings/meta.toml" "$@"
 }
 
-# Restores the metadata of a backup. The arguments are its place, its number, and the certificates of its CA. Only the
-# number must not be empty.
+# Restores the metadata of a backup. The arguments are its place, which may be empty, and its number. With a third one,
+# the server's CA is that which `name_bucket` has stored.
 restore_point() {
     local output
     begin_change
-    receive_ca "$3"
-    output=$(as_cairn cairn restore --config "$settings/meta.toml" ${1:+--from "$1"} ${ca_file:+--ca-file "$ca_file"} \
-        --point "$2")
+    output=$(as_cairn cairn restore --config "$settings/meta.toml" ${1:+--from "$1"} --point "$2" \
+        ${3:+--ca-file "$settings/backup-ca.crt"})
     sed -n '/^Now start/q; p' <<<"$output"
 }
 
