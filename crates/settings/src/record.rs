@@ -149,9 +149,10 @@ impl Record {
 
     /// Raises the retention of backups to these values, each as far as it is lower.
     pub(crate) fn raise_retention(&mut self, retention: Period, keep: Keep) {
-        let stored = self.text(RETENTION).and_then(|text| text.parse().ok());
-        if retention > stored.unwrap_or_else(|| Config::default().backup.retention) {
-            let entry = Entry::new(retention.to_string(), false);
+        let stored: Option<Period> = self.text(RETENTION).and_then(|text| text.parse().ok());
+        let text = retention.to_string();
+        if stored.map_or_else(|| is_long_retention(&text), |stored| retention > stored) {
+            let entry = Entry::new(text, false);
             self.entries.insert(RETENTION.to_owned(), entry);
         }
         let stored = self.text(KEEP).and_then(Keep::parse).unwrap_or_default();
