@@ -89,7 +89,7 @@ fn rename_has_the_condition_keys_of_a_copy() {
 
 #[test]
 fn keys_of_other_users_need_rights_in_iam_and_those_of_the_root_need_the_root() {
-    let (_scratch, _server, root) = start();
+    let (_scratch, server, root) = start();
     let helpdesk = add_user(&root, "helpdesk", "consoleAdmin");
     let chief = iam_user(&root, "chief", &[&statement("Allow", "*", "*")]);
     root.iam("CreateUser", &[("UserName", "clerk")]).ok();
@@ -116,6 +116,11 @@ fn keys_of_other_users_need_rights_in_iam_and_those_of_the_root_need_the_root() 
     assert_eq!(chief.iam("UpdateUser", &renaming).status, 403);
     assert_eq!(chief.iam("CreateAccessKey", &[stand_in]).status, 403);
     root.iam("CreateAccessKey", &[stand_in]).ok();
+
+    let secrets = crate::census::run(&server, "key secrets", 0);
+    let mut groups = secrets.as_array().unwrap().iter();
+    let of_root = groups.find(|group| group["kind"] == "root-access-keys");
+    assert_eq!(of_root.unwrap()["count"], 2, "{secrets}");
 }
 
 #[test]
