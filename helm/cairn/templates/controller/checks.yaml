@@ -11,7 +11,7 @@
     {{- $_ = set $ofStore (print "provisioning." $name) $entries -}}
   {{- end -}}
   {{- range $section, $parts := pick .Values "ingress" "httpRoute" "monitoring" -}}
-    {{- range $name, $part := $parts }}{{ $_ = set $ofStore (print $section "." $name) ($part).enabled }}{{ end -}}
+    {{- range $name, $part := omit $parts "existingSecret" }}{{ $_ = set $ofStore (print $section "." $name) ($part).enabled }}{{ end -}}
   {{- end -}}
   {{- range $name, $isSet := $ofStore -}}
     {{- if $isSet }}{{ fail (printf "With controller.externalConsole, the release has no store, so %s has no effect." $name) }}{{ end -}}
