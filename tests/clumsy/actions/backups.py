@@ -82,7 +82,7 @@ def start_without_the_destination(owner: Owner) -> None:
     pins = {name: place for name, place in places.items() if place == str(owner.backup)}
     owner.machine.stop()
     for name in pins:
-        del places[name]
+        del places[name], owner.machine.server.variables[name]
     owner.start()
     owner.expect(lambda status: status.reports({"backup-misconfigured"}), "unnoticed", "the destination is lost")
     owner.machine.stop()
