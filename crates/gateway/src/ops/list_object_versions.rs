@@ -9,6 +9,7 @@ use cairn_types::namespace::data::ListVersions;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::version::NamedVersion;
 
+use super::list_objects::listed_metadata;
 use super::{OperationContext, OperationResult, with_index};
 use crate::authorize::BucketAccess;
 use crate::cold_tier::listed_restores;
@@ -47,12 +48,10 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         )
     })
     .await?;
-    let metadata = context
-        .bucket_access()?
-        .listed_metadata(&context.route.query, &page.value.versions, |row| {
-            (&row.key, Some(NamedVersion::of(row.version, row.is_null)))
-        })
-        .await?;
+    let metadata = listed_metadata(context, &page.value.versions, |row| {
+        (&row.key, Some(NamedVersion::of(row.version, row.is_null)))
+    })
+    .await?;
     let owners = page.value.versions.iter().flat_map(|row| &row.owner);
     let next = page.value.next.as_ref();
     let output = ListVersionsOutput {

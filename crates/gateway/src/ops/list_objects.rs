@@ -5,10 +5,13 @@ use std::sync::Arc;
 use cairn_cluster_client::Indexed;
 use cairn_cluster_client::objects::ObjectPage;
 use cairn_engine::Engine;
+use cairn_runtime::phases::{self, Phase};
 use cairn_s3::input::{ListObjectsInput, ListObjectsV2Input};
-use cairn_s3::output::{ListObjectsOutput, ListObjectsV2Output, Owners};
+use cairn_s3::output::{ListObjectsOutput, ListObjectsV2Output, ListedMetadata, Owners};
+use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::ListObjects;
 use cairn_types::namespace::root::BucketEntry;
+use cairn_types::version::NamedVersion;
 
 use super::{OperationContext, OperationResult, with_index};
 use crate::api_error::ApiError;
@@ -51,12 +54,7 @@ pub(super) async fn serve_v2(context: OperationContext<'_>) -> OperationResult {
         limit: input.limit,
     };
     let (page, owners) = list(context, &query).await?;
-    let metadata = context
-        .bucket_access()?
-        .listed_metadata(&context.route.query, &page.value.objects, |row| {
-            (&row.key, None)
-        })
-        .await?;
+    let metadata = listed_metadata(context, &page.value.objects, |row| (&row.key, None)).await?;
     let output = ListObjectsV2Output {
         metadata,
         restores: listed_restores(context, &page.value.objects, |row| {
@@ -70,6 +68,26 @@ pub(super) async fn serve_v2(context: OperationContext<'_>) -> OperationResult {
         next: page.value.next.as_deref(),
     };
     Ok(with_index(page.index, output.to_response()))
+}
+
+/// Returns the metadata of each row, or nothing unless the request has `metadata=true`, an extension of MinIO. Each
+/// row counts as a request toward the rates, because it costs as much as one.
+pub(super) async fn listed_metadata<T: Sync>(
+    context: OperationContext<'_>,
+    rows: &[T],
+    name: fn(&T) -> (&ObjectKey, Option<NamedVersion>),
+) -> Result<Vec<ListedMetadata>, ApiError> {
+    if rows.is_empty() || context.route.query.get("metadata") != Some("true") {
+        return Ok(Vec::new());
+    }
+    let access = context.bucket_access()?;
+    let count = rows.len() as u64;
+    let pause = context.gateway.charge_further(access, count).await?;
+    if !pause.is_zero() {
+        let _delayed = phases::wait(Phase::Client);
+        tokio::time::sleep(pause).await;
+    }
+    access.listed_metadata(rows, name).await
 }
 
 /// Queries a page of objects. Also returns their owners.

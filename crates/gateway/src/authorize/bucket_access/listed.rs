@@ -2,7 +2,6 @@
 
 use cairn_s3::operations::Operation;
 use cairn_s3::output::ListedMetadata;
-use cairn_s3::query::Query;
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::name::ObjectKey;
 use cairn_types::tag::Tags;
@@ -16,19 +15,14 @@ use crate::api_error::ApiError;
 const LOOKUPS_MAX: usize = 16;
 
 impl BucketAccess {
-    /// Returns the metadata of each row of a listing, or nothing unless `query` has MinIO's `metadata=true`. `name`
-    /// returns a row's key and version.
+    /// Returns the metadata of each row of a listing. `name` returns a row's key and version.
     ///
     /// Cost: one query for each row.
     pub(crate) async fn listed_metadata<T: Sync>(
         &self,
-        query: &Query,
         rows: &[T],
         name: fn(&T) -> (&ObjectKey, Option<NamedVersion>),
     ) -> Result<Vec<ListedMetadata>, ApiError> {
-        if query.get("metadata") != Some("true") {
-            return Ok(Vec::new());
-        }
         // Each row takes two decisions.
         self.caller.budget.add_items(2 * rows.len());
         let mut lookups = Vec::new();
