@@ -419,7 +419,7 @@ def check_server(binary: Path, manifest: Json, release: Path, scratch: Path) -> 
     server = recorded_server(binary, manifest, release, scratch)
     # Only for the checks of expiration: in short days, even a rule of 30,000 days would expire its objects.
     if EXPIRING_BUCKET in manifest["buckets"] or RULES_BUCKET in manifest["buckets"]:
-        server.variables["CAIRN_LIFECYCLE_DAY"] = "200ms"
+        server.variables |= {"CAIRN_LIFECYCLE_DAY": "200ms", "CAIRN_TEST_SHORT_DAYS": "1"}
     backup = scratch / manifest["backup"] if "backup" in manifest else None
     backup_variable = manifest.get("backup_variable", "CAIRN_BACKUP_URL")
     yield from check_released_points(binary, manifest, release, scratch)

@@ -415,6 +415,7 @@ fn archived_object_is_unchanged_only_while_its_tier_has_it() {
         .env("CAIRN_TIERS_COLD_ACCESS_KEY", ACCESS_KEY)
         .env("CAIRN_TIERS_COLD_SECRET_KEY_FILE", secret.to_str().unwrap())
         .env("CAIRN_LIFECYCLE_DAY", "1s")
+        .env("CAIRN_TEST_SHORT_DAYS", "1")
         .env("CAIRN_BACKUP_INTERVAL", "200ms");
     let server = Server::start(&options);
     let root = server.root();
