@@ -78,7 +78,7 @@ impl Gateway {
         let verify = |credential| self.authenticator.verify_claim(claim, credential, now);
         let key = claim.access_key();
         let token = claim.session_token();
-        self.verify_signer(parts, S3_SERVICE, class, key, token, verify)
+        self.verify_signer(parts, S3_SERVICE, class, (key, token), verify)
             .await
     }
 
@@ -93,7 +93,7 @@ impl Gateway {
         let verify = |credential| self.authenticator.verify_form_claim(&claim, credential);
         let key = claim.access_key();
         let token = claim.session_token();
-        self.verify_signer(parts, S3_SERVICE, RateClass::Data, key, token, verify)
+        self.verify_signer(parts, S3_SERVICE, RateClass::Data, (key, token), verify)
             .await
     }
 
@@ -108,8 +108,7 @@ impl Gateway {
         parts: &Parts,
         service: &'static str,
         class: RateClass,
-        access_key: Option<&str>,
-        token: Option<&str>,
+        (access_key, token): (Option<&str>, Option<&str>),
         verify: impl FnOnce(Option<Credential>) -> Result<Verified, S3Error>,
     ) -> Result<Authenticated, ApiError> {
         let Some(access_key) = access_key else {

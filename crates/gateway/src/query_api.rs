@@ -221,7 +221,7 @@ impl Gateway {
         let key = claim.access_key();
         let token = claim.session_token();
         Ok(self
-            .verify_signer(parts, service.name(), class, key, token, verify)
+            .verify_signer(parts, service.name(), class, (key, token), verify)
             .await?
             .1)
     }

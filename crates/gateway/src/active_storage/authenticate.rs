@@ -84,7 +84,7 @@ impl Gateway {
             let token = session_token(&parts.headers, &query)?;
             let verify = |credential| claim.verify(credential);
             return self
-                .verify_signer(parts, S3_SERVICE, RateClass::Data, key, token, verify)
+                .verify_signer(parts, S3_SERVICE, RateClass::Data, (key, token), verify)
                 .await;
         }
         let (verified, signer) = self.verify_signature(parts, body).await?;

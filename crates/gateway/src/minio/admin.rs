@@ -146,8 +146,7 @@ impl Gateway {
                 parts,
                 S3_SERVICE,
                 RateClass::Administration,
-                key,
-                token,
+                (key, token),
                 verify,
             )
             .await?;
