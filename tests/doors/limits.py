@@ -19,8 +19,8 @@ from ways import WAYS, Revocation, Way
 
 # At a byte per second, each listing delays all transfers by a second. From 5 seconds on, new ones are refused.
 LISTING_COUNT = 10
-# At a request per second, a batch uses up the longest time that a limit lends.
-DELETIONS = f"<Delete>{'<Object><Key>none</Key><VersionId>null</VersionId></Object>' * 40}</Delete>".encode()
+# At three requests per second, this batch uses up the longest time that a limit lends.
+DELETIONS = f"<Delete>{'<Object><Key>none</Key><VersionId>null</VersionId></Object>' * 99}</Delete>".encode()
 # Calls of IAM that one user leaves waiting, beyond the user's slots.
 FLOOD_COUNT = 150
 
@@ -40,7 +40,8 @@ def is_slowed_down(request: Request) -> bool:
     """Returns whether a rate rejects the request. Does not wait for the body of the response."""
     connection = request.start()
     try:
-        return connection.getresponse().headers["x-cairn-reason"] == "rate-limit"
+        response = connection.getresponse()
+        return response.status == 503 and "retry-after" in response.headers
     finally:
         connection.close()
 
@@ -67,7 +68,9 @@ def use_up_bucket(visit: Visit) -> None:
     quota = partial(visit.store.admin, "bucket", "quota", visit.name)
     visit.stock()
     use_up_bytes(quota, visit)
-    quota("--requests-per-second=1")
+    quota("--requests-per-second=3")
+    # Makes the gateway read the new limit.
+    visit.root.request("HEAD", visit.name).send()
     visit.hold(visit.client.request("POST", visit.name, {"delete": ""}, content_md5(DELETIONS), DELETIONS))
 
 
