@@ -317,15 +317,15 @@ mod tests {
         String::from_utf8_lossy(&line[9..]).into_owned()
     }
 
-    /// Returns a new CA, the certificate of a gateway of `cluster` from it, and its key, all in PEM.
-    fn certificates(cluster: &str) -> [Vec<u8>; 3] {
+    /// Returns a new CA, the certificate of a process of `cluster` from it, and its key, all in PEM.
+    fn certificates(cluster: &str, role: &str) -> [Vec<u8>; 3] {
         let mut ca = CertificateParams::default();
         ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         ca.distinguished_name.push(DnType::CommonName, "CA");
         let ca_key = KeyPair::generate().unwrap();
         let ca_pem = ca.self_signed(&ca_key).unwrap().pem();
         let mut own = CertificateParams::default();
-        let name = format!("cairn://{cluster}/gateway/a");
+        let name = format!("cairn://{cluster}/{role}/a");
         own.subject_alt_names = vec![SanType::URI(name.try_into().unwrap())];
         let key = KeyPair::generate().unwrap();
         let own = own.signed_by(&key, &Issuer::new(ca, ca_key)).unwrap();
@@ -335,8 +335,8 @@ mod tests {
     #[tokio::test]
     async fn one_port_serves_plain_http_and_tls_for_clients_of_its_cluster() {
         let tasks = Tasks::new();
-        let [ca, certificate, key] = certificates("own");
-        let [other_ca, other_member, _] = certificates("other");
+        let [ca, certificate, key] = certificates("own", "gateway");
+        let [other_ca, other_member, _] = certificates("other", "gateway");
         let secured = console();
         secured.use_cluster_tls(Tls::new(Credentials::new(&ca, &certificate, &key).unwrap()));
         // These pages never finish a handshake.
@@ -374,6 +374,31 @@ mod tests {
             }
         }
         assert_eq!(status(&mut get(address, "/-/ready").await).await, "200");
+    }
+
+    #[tokio::test]
+    async fn operator_sends_no_command_to_a_storage_node() {
+        let tasks = Tasks::new();
+        let [ca, certificate, key] = certificates("own", "storage");
+        let node = console();
+        node.use_cluster_tls(Tls::new(Credentials::new(&ca, &certificate, &key).unwrap()));
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let serving = node.serve(listener, AuditLog::default(), tasks.clone());
+        tasks.spawn("console", serving);
+        let signer = Signer {
+            access_key: "root".to_owned(),
+            secret_key: SecretKey::new("secret"),
+            region: "eu-1".to_owned(),
+        };
+
+        let trust = ConsoleTrust::from_pem(&ca, None).unwrap();
+        let console = Console::of_cluster(&address, &trust).unwrap();
+        let now = SystemClock::shared().now();
+        let sent = signer.send(&console, peer::get("/-/ready"), now, RESPONSE_TIMEOUT);
+
+        let error = sent.await.unwrap_err().to_string();
+        assert!(error.contains("no valid certificate"), "{error}");
     }
 
     #[tokio::test]

@@ -19,25 +19,31 @@ use tokio_rustls::rustls::{
 use super::credentials::{certificates, provider, roots};
 use super::verifier::Verifier;
 use super::{CredentialsError, Holder, Tls};
+use crate::identity::{META_CALLERS, Role};
 
 /// Name of the protocol in the handshake. The connection carries HTTP/1.1.
 const PROTOCOL: &[u8] = b"cairn-admin";
+
+/// Roles that run an operator's commands. A storage node must not pose as one of them, because it could read the secrets
+/// in a command, and pass the signed request on.
+const COMMAND_ROLES: &[Role] = &[Role::Gateway, Role::Meta];
 
 /// TLS settings of a client that accepts only the console ports of one cluster.
 #[derive(Debug, Clone)]
 pub struct ConsoleTrust(Arc<ClientConfig>);
 
-/// Verifier that accepts the certificate of any process of a cluster. They all have the root keys.
+/// Verifier that accepts the certificate of any process of a cluster that has one of some roles.
 #[derive(Debug)]
 struct MemberVerifier {
     chains: Arc<Verifier>,
     /// `None` if the CAs sign for one cluster only.
     cluster: Option<String>,
+    roles: &'static [Role],
 }
 
 impl ConsoleTrust {
-    /// Trusts the processes whose certificates the CAs in a PEM file have signed. If these sign for several clusters,
-    /// `member` selects one: it is the certificate of any of its processes, and may have expired.
+    /// Trusts the gateways and metadata nodes whose certificates the CAs in a PEM file have signed. If these sign for
+    /// several clusters, `member` selects one: it is the certificate of any of its processes, and may have expired.
     ///
     /// # Errors
     /// When a file is malformed.
@@ -45,14 +51,27 @@ impl ConsoleTrust {
         let chains = roots(ca).and_then(|roots| Verifier::new(roots, &Arc::new(provider())));
         let chains = chains.ok_or(CredentialsError::MalformedCa)?;
         let cluster = member.map(cluster_of).transpose()?;
-        Ok(Self::new(Arc::new(chains), cluster)?)
+        Ok(Self::of_roles(Arc::new(chains), cluster, COMMAND_ROLES)?)
     }
 
+    /// Trusts the processes of all roles.
     pub(super) fn new(chains: Arc<Verifier>, cluster: Option<String>) -> Result<Self, Error> {
+        Self::of_roles(chains, cluster, META_CALLERS)
+    }
+
+    fn of_roles(
+        chains: Arc<Verifier>,
+        cluster: Option<String>,
+        roles: &'static [Role],
+    ) -> Result<Self, Error> {
         let mut config = ClientConfig::builder_with_provider(Arc::new(provider()))
             .with_protocol_versions(&[&version::TLS13])?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(MemberVerifier { chains, cluster }))
+            .with_custom_certificate_verifier(Arc::new(MemberVerifier {
+                chains,
+                cluster,
+                roles,
+            }))
             .with_no_client_auth();
         config.resumption = Resumption::disabled();
         config.alpn_protocols = vec![PROTOCOL.to_vec()];
@@ -107,7 +126,8 @@ impl ServerCertVerifier for MemberVerifier {
     ) -> Result<ServerCertVerified, Error> {
         let is_member = Holder::of_certificate(leaf).is_ok_and(|holder| {
             let expected = self.cluster.as_deref();
-            expected.is_none_or(|cluster| cluster == holder.cluster())
+            self.roles.contains(&holder.role())
+                && expected.is_none_or(|cluster| cluster == holder.cluster())
         });
         if !is_member {
             return Err(CertificateError::NotValidForName.into());
