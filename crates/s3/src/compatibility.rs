@@ -99,11 +99,6 @@ impl Compatibility {
         self.mode.rejects_minio_metrics_paths()
     }
 
-    /// Whether `ListBuckets` includes the buckets that a caller may use, unless a setting decides.
-    pub const fn lists_usable_buckets_by_default(self) -> bool {
-        self.mode.lists_usable_buckets_by_default()
-    }
-
     /// Whether every bucket without ACLs accepts a canned ACL, which grants nothing there.
     pub const fn tolerates_canned_acls(self) -> bool {
         self.mode.tolerates_canned_acls()

@@ -142,11 +142,6 @@ impl Mode {
         matches!(self, Self::DropIn)
     }
 
-    /// Whether the start warns if other machines can read `/metrics`, and no setting has chosen that.
-    pub const fn warns_about_public_metrics(self) -> bool {
-        matches!(self, Self::Serve)
-    }
-
     /// Whether the process uses the channels and the heartbeat in `[alerts]`.
     pub const fn sends_alerts(self) -> bool {
         matches!(self, Self::Cluster | Self::Serve)
@@ -268,12 +263,6 @@ impl Mode {
     /// Whether a missing object is `NoSuchKey` for every caller who could read it, as in MinIO. If not, the caller
     /// needs the permission to list.
     pub const fn reports_missing_objects_without_listing(self) -> bool {
-        matches!(self, Self::DropIn)
-    }
-
-    /// Whether `s3.list_usable_buckets = "auto"` makes `ListBuckets` include the buckets that a caller may use, even
-    /// if nothing was imported from MinIO.
-    pub const fn lists_usable_buckets_by_default(self) -> bool {
         matches!(self, Self::DropIn)
     }
 

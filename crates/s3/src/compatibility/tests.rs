@@ -49,7 +49,6 @@ const TABLE: &[(Decision, &str)] = &[
     (Compatibility::serves_foreign_health_paths, "serve dev drop-in"),
     (Compatibility::accepts_reserved_bucket_names, "cluster serve dev restore"),
     (Compatibility::rejects_minio_metrics_paths, "drop-in"),
-    (Compatibility::lists_usable_buckets_by_default, "drop-in"),
     (Compatibility::tolerates_canned_acls, "drop-in"),
     (Compatibility::trims_bucket_policies, "drop-in"),
     (|value| value.accepts_lax_bucket_policy(|| true), "drop-in ceph"),

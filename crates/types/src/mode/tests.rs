@@ -23,7 +23,6 @@ const TABLE: &[Row] = table! {
         gives_copies_own_history
         marks_state_directory
         checks_for_other_stores
-        warns_about_public_metrics
         prints_status_in_banner
         reports_real_data
         considers_physical_disks
@@ -56,7 +55,6 @@ const TABLE: &[Row] = table! {
         accepts_anonymous_response_overrides
         allows_anonymous_multipart_uploads
         reports_missing_objects_without_listing
-        lists_usable_buckets_by_default
         allows_cors_by_default
         ignores_foreign_role_arns
         allows_year_long_sessions;
