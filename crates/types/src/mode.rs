@@ -205,8 +205,7 @@ impl Mode {
         matches!(self, Self::Serve | Self::Dev | Self::DropIn)
     }
 
-    /// Whether a bucket may be named like the start of a health path, such as `minio` or `status`. The bucket then
-    /// hides that path.
+    /// Whether a bucket may be named like the start of a health path, such as `minio` or `status`.
     pub const fn accepts_reserved_bucket_names(self) -> bool {
         !matches!(self, Self::DropIn)
     }
