@@ -130,7 +130,7 @@ fn one_of_four_disks_is_given_up() {
     let disk = options.disks[0].display();
     for command in [&["disk", "drain"][..], &["disk", "remove", "--wait"]] {
         let refused = server.admin(&[command, &[disk.to_string().as_str()]].concat());
-        let reason = String::from_utf8_lossy(&refused.stderr);
+        let reason = &refused.stderr;
         assert!(
             reason.contains("from 2+2 to 2+1") && reason.contains("--yes"),
             "{reason}"
