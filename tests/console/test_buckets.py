@@ -69,7 +69,7 @@ def test_owner_and_operator_page_through_many_buckets(browsers: Browsers, start_
     server.client("s3").create_bucket(Bucket="zone-of-root")
     for person, others in ((owner, []), (server.root, ["zone-of-root"])):
         page = browsers.open(server, person)
-        links = page.get_by_role("table").get_by_role("link")
+        links = page.get_by_role("cell").get_by_role("link")
         expect(links).to_have_text(names[:50])
         page.get_by_role("link", name="Next page").click()
         expect(links).to_have_text(names[50:] + others)

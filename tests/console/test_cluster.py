@@ -13,6 +13,7 @@ from browsing import (
     NARROW,
     WIDE,
     Browsers,
+    agree,
     check_page,
     confirm,
     fact,
@@ -214,6 +215,17 @@ def test_repair_is_paused_and_throttled(start_server: Callable[..., DevServer], 
     server.shell(shown_command(page))
     follow(page, "Throttle repair")
     expect(page.get_by_label("Share in percent")).to_have_value("37")
+
+
+@pytest.mark.full
+def test_drain_that_lowers_the_protection_needs_a_yes(start_server: Callable[..., DevServer], browsers: Browsers):
+    server = start_server(directories=2)
+    page = browsers.open(server, server.root)
+    page.goto(f"change-cluster?action=drain&target={server.admin('disk', 'list')[1]['disk']}")
+    press(page, "Drain")
+    assert "draining" not in [disk["condition"] for disk in server.admin("disk", "list")]
+    agree(page, "Do you want to go on?")
+    assert shown_command(page).endswith(" --yes")
 
 
 @pytest.mark.full

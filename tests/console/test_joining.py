@@ -47,7 +47,7 @@ def test_new_person_finds_the_bucket_and_works_in_it(
     assert Visitor(server).sign_in(replace(server.root, access_key=person.name)).status == 403
     theirs = browsers.open(server, replace(person, access_key=person.name))
     expect(theirs.get_by_role("definition").first).to_have_text(server.s3_url)
-    expect(theirs.get_by_role("table").get_by_role("link")).to_have_text([bucket])
+    expect(theirs.get_by_role("cell").get_by_role("link")).to_have_text([bucket])
     theirs.get_by_role("link", name=bucket).click()
     theirs.get_by_label("Select drafts/").check()
     press(theirs, "Rename")

@@ -139,7 +139,9 @@ def test_change_since_the_review_is_not_overwritten(page: Page, s3: Any, bucket:
 
 
 @pytest.mark.full
-def test_quota_keeps_the_limits_of_others_and_names_an_excess(page: Page, server: Server, s3: Any, bucket: str) -> None:
+def test_quota_keeps_the_limits_of_others_and_names_an_excess(
+    page: Page, server: DevServer, s3: Any, bucket: str
+) -> None:
     s3.put_object(Bucket=bucket, Key="file", Body=bytes(200))
     page.goto(f"settings?bucket={bucket}&section=quota")
     server.admin("bucket", "quota", bucket, "--bytes", "900", "--objects", "7")

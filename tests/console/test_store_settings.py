@@ -6,7 +6,7 @@ from pathlib import Path
 from threading import Thread
 
 import pytest
-from browsing import Browsers, agree, check_page, follow, notice, press, refusal
+from browsing import Browsers, agree, check_page, follow, notice, press, refusal, shown_command
 from playwright.sync_api import expect
 from servers import DevServer
 from waiting import wait_until
@@ -62,6 +62,13 @@ def test_backup_is_tested_and_saved_beside_a_pinned_setting(
     assert server.admin("config", "show", "backup.secret_key")["settings"][0]["value"] == "***"
     server.admin("backup", "now", "--wait")
 
+    page.get_by_label("Destination").fill("")
+    press(page, "Save")
+    assert "backup.destination" in stored(server)
+    agree(page, "no longer be backed up")
+    assert shown_command(page) == "cairn admin config unset backup.destination --yes"
+    assert "backup.destination" not in stored(server)
+
 
 def test_alerts_keep_only_valid_settings(start_server: Callable[..., DevServer], browsers: Browsers) -> None:
     server = start_server()
@@ -105,6 +112,11 @@ def test_webhook_keeps_its_name_and_shows_its_state(
     expect(refusal(page)).to_contain_text("The name chat is taken")
     assert stored(server)["alerts.webhooks.chat.format"] == "ntfy"
     wait_until(lambda: server.admin("alerts")["channels"][0]["delivered_ms"], "the trial is the last delivery")
+
+    page.goto("alert-settings")
+    page.get_by_label("URL of chat").fill(webhook.replace("127.0.0.1", "localhost"))
+    press(page, "Test")
+    expect(refusal(page)).to_contain_text("enter “Token of chat” again")
 
     Receiver.token = "other"
     page.goto("alert-settings")

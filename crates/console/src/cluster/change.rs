@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::action::{Action, Change};
 use super::labels;
+use crate::error::admin_sentence;
 use crate::layout::{Layout, MenuItem};
 use crate::{Context, Link, PageError, Response, edit, format, text};
 
@@ -27,6 +28,8 @@ struct ChangePage<'a> {
 struct ChangeReport {
     done: String,
     warnings: Vec<String>,
+    /// Ways in which the change lowers the protection of data.
+    losses: Vec<String>,
 }
 
 pub(super) async fn form(context: &Context) -> Result<Response, PageError> {
@@ -54,7 +57,8 @@ pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
             return Ok(context.done(&origin(change.action).1, text::edit::kept(), None));
         }
     }
-    let ChangeReport { done, warnings } = context.admin(path, &body).await?;
+    let has_losses = !change.is_dry_run && agree_to_losses(context, &change).await?;
+    let ChangeReport { done, warnings, .. } = context.admin(path, &body).await?;
     let result = if change.action.has_target() {
         let lines = std::iter::once(&done).chain(&warnings);
         lines
@@ -68,7 +72,33 @@ pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
         return render(context, change, Some(result)).await;
     }
     let (_, back) = origin(change.action);
-    Ok(context.done(&back, result, change.command()))
+    let mut command = change.command();
+    if has_losses {
+        command = command.flag("--yes");
+    }
+    Ok(context.done(&back, result, command))
+}
+
+/// Asks before a drain or a removal whose dry run shows that it lowers the protection. Returns whether it does.
+async fn agree_to_losses(context: &Context, change: &Change<'_>) -> Result<bool, PageError> {
+    if !matches!(
+        change.action,
+        Action::Drain | Action::RemoveDisk | Action::RemoveNode
+    ) {
+        return Ok(false);
+    }
+    let dry_run = Change {
+        is_dry_run: true,
+        ..*change
+    };
+    let (path, body) = dry_run.call()?;
+    let ChangeReport { losses, .. } = context.admin(path, &body).await?;
+    if losses.is_empty() {
+        return Ok(false);
+    }
+    let lines = losses.iter().map(|loss| admin_sentence(loss));
+    context.require_yes(&body, lines.collect())?;
+    Ok(true)
 }
 
 /// Returns the value of a form's field as a document for `edit`.
