@@ -25,7 +25,7 @@ const EARLIEST_PLACES: &str = "earliest-places";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BackupPlaces {
-    /// Last destination; `None` after an operator has decided that none is wanted.
+    /// Last destination; `None` after an operator has ended the backups.
     pub present: Option<KnownPlace>,
     /// Other places that had points when they were last seen, the earliest first.
     pub former: Vec<KnownPlace>,
@@ -126,7 +126,7 @@ impl BackupPlaces {
         self.limit();
     }
 
-    /// Records that no destination is wanted. The points at the last one still count.
+    /// Records the end of the backups. The points at the last destination still count.
     pub fn leave(&mut self) {
         let left = self.present.take();
         self.former.extend(left.filter(|place| place.points > 0));

@@ -52,7 +52,7 @@ pub(crate) fn base_of(context: &Context, route: &str, present: &Value) -> String
     context.typed(route, BASE, &base(present)).to_owned()
 }
 
-/// Returns `present` with the changes from the shown values to `typed`. Asks before it replaces another's change.
+/// Returns `present` with the changes from the shown values to `typed`. Requires a yes to replace another's change.
 pub(crate) fn apply(context: &Context, typed: &Value, present: &Value) -> Result<Value, PageError> {
     let merge = Merge::new(&shown(context)?, typed, present);
     merge.agreed(context, |conflict| conflict.describe(&conflict.name))

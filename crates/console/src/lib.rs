@@ -47,7 +47,7 @@
 //! - `layout` renders the frame and the navigation around every page.
 //! - `link` builds relative links, and encodes queries and forms.
 //! - `edit` keeps a form from undoing the changes of others.
-//! - `question` asks for a yes, and then repeats the form.
+//! - `question` requires a yes, and then repeats the form.
 //! - `notice` carries the confirmation of a change to the next page.
 //! - `steps` drives the preview and the progress of a restore from the browser.
 //! - `time_field` reads and writes the times in forms.

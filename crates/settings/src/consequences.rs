@@ -14,7 +14,7 @@ use crate::change::Change;
 use crate::keeper::Keeper;
 use crate::record::Record;
 
-/// Retention below which even a store's first backups are asked about, because minutes may be meant as months.
+/// Retention below which even a store's first backups need a yes, because minutes may be meant as months.
 const SHORT_RETENTION: Duration = Duration::from_hours(24);
 
 impl Keeper {

@@ -52,7 +52,7 @@ impl Keeper {
         Ok(lines)
     }
 
-    /// Records that no destination is wanted, if a change that has led to `record` unsets it. The schedule has stopped.
+    /// Records the end of the backups, if the change that has led to `record` unsets their destination. The schedule has stopped.
     pub(crate) async fn leave_destination(
         &self,
         change: &Change,

@@ -179,7 +179,7 @@ impl Clients {
         tasks.spawn_essential("lifecycle", lifecycle.run());
     }
 
-    /// Returns the points of the backup of everything. A process that makes none still knows of earlier ones.
+    /// Returns the points of the backup of everything. A process that makes none still has the record of earlier ones.
     fn backup_points(&self, places: &Places, keys: Option<&KeyRing>) -> Arc<dyn BackupPoints> {
         let has_points = places.settings.backup_contents == BackupContents::Everything;
         let store = places.shared.backup().filter(|_| has_points);

@@ -209,7 +209,7 @@ kinds! {
     BackupMisconfigured = "backup-misconfigured", Problem, "Backup not set up" {
         meaning: "The store has lost its `backup.destination`. Or the metadata nodes differ in `[backup]`, so no backup is deleted. Or one of them could not write the backup, or an upgrade is unfinished.",
         consequence: "Backups may not be made, go to another place, or pile up.",
-        cure: "Run `cairn admin config show`. Bring a lost destination back, or unset it if none is wanted. Give all metadata nodes the same release and the same lines or none, and mount the same directory on each.",
+        cure: "Run `cairn admin config show`. Bring a lost destination back, or unset it to end the backups. Give all metadata nodes the same release and the same lines or none, and mount the same directory on each.",
         page: BACKUPS,
     }
     PlaceMissing = "place-missing", Problem, "Backup place or tier is missing" {

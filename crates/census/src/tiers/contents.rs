@@ -30,7 +30,7 @@ pub struct TierInventory {
     pub is_complete: bool,
 }
 
-/// Contents of one tier.
+/// Counts of what the metadata places in one tier.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TierContents {

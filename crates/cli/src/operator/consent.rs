@@ -26,7 +26,7 @@ impl Consent {
         if self.yes {
             return Ok(());
         }
-        ask(preview, "This cannot be undone. Go on?")
+        confirm(preview, "This cannot be undone. Go on?")
     }
 
     /// Like `require`, for a change that lowers the protection in the ways of `losses`. Without any, does nothing.
@@ -50,7 +50,7 @@ pub(super) fn send<T>(
             text,
             ..
         }) => {
-            ask(&text, "Go on?")?;
+            confirm(&text, "Go on?")?;
             Ok(attempt(true)??)
         }
         response => Ok(response?),
@@ -58,7 +58,7 @@ pub(super) fn send<T>(
 }
 
 /// Shows the preview on standard error, and fails unless somebody at the terminal agrees.
-fn ask(preview: &str, question: &str) -> Result<()> {
+fn confirm(preview: &str, question: &str) -> Result<()> {
     for line in preview.lines() {
         report_line(line);
     }

@@ -27,12 +27,12 @@ pub(crate) enum DiskCommand {
     ///
     /// No more data is written to them. The command is refused if the other disks cannot take the data. The data of
     /// a disk that is down is rebuilt at once, without the delay of the setting `cluster.away_grace`. If objects
-    /// would then survive fewer failures, the command asks first.
+    /// would then survive fewer failures, the command needs a yes.
     Drain(drain::DrainArguments),
     /// Remove disks from the server or cluster permanently.
     ///
     /// With --wait, their data is first moved to other disks. If objects would then survive fewer failures, the command
-    /// asks first.
+    /// needs a yes.
     Remove(drain::RemoveDiskArguments),
     /// Make a disk, or all disks of a node, hold more or less data.
     ///

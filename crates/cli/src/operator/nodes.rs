@@ -26,12 +26,12 @@ pub(crate) enum NodeCommand {
     ///
     /// No more data is written to them. The command is refused if the other disks cannot take the data. The data of
     /// a node that is down is rebuilt at once, without the delay of the setting `cluster.away_grace`. If objects
-    /// would then survive fewer failures, the command asks first.
+    /// would then survive fewer failures, the command needs a yes.
     Drain(drain::DrainArguments),
     /// Remove a node from the cluster permanently.
     ///
     /// With --wait, the data of a storage node is first moved to other nodes. If objects or metadata would then survive
-    /// fewer failures, the command asks first.
+    /// fewer failures, the command needs a yes.
     Remove(drain::RemoveNodeArguments),
     /// Wait until a process can be stopped safely.
     ///

@@ -79,7 +79,7 @@ pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
     Ok(context.done(&back, result, command))
 }
 
-/// Asks before a drain or a removal whose dry run shows that it lowers the protection. Returns whether it does.
+/// Requires a yes to a drain or a removal whose dry run shows that it lowers the protection. Returns whether it does.
 async fn agree_to_losses(context: &Context, change: &Change<'_>) -> Result<bool, PageError> {
     if !matches!(
         change.action,

@@ -292,7 +292,7 @@ pub(super) fn member_of(entry: &SearchEntry) -> io::Result<Vec<String>> {
 }
 
 /// Whether an administrator has disabled the account. No default filter can check that, because a filter with an
-/// attribute that the directory does not know matches nobody.
+/// attribute that the directory does not define matches nobody.
 pub(super) fn is_disabled(entry: &SearchEntry) -> bool {
     let [flags, lock, lock_time] = STATE_ATTRIBUTES;
     let has_flag = |text: &String| {

@@ -18,7 +18,7 @@ use crate::system::open_files;
 const NEEDS_HTTPS: &str = "\
 This connection is not encrypted, so the console takes no keys over it. Choose one of these:
 
-- Turn on HTTPS, in the gateway or in a proxy that s3.trusted_proxies lists.
+- Turn on HTTPS, in Cairn or in a proxy that s3.trusted_proxies lists.
 - Forward the ports, as with `ssh -L 9000:127.0.0.1:9000 -L 9001:127.0.0.1:9001 MACHINE`, and open http://127.0.0.1:9001.
 - In a network that you trust, put the address of this page into the setting console.public_url.
 ";
@@ -27,7 +27,7 @@ This connection is not encrypted, so the console takes no keys over it. Choose o
 pub struct WebPages {
     proxies: TrustedProxies,
     has_public_url: bool,
-    /// Whether other machines get no pages over plain HTTP, unless a setting asks for that.
+    /// Whether other machines get no pages over plain HTTP, unless a setting allows that.
     guards_plain_http: bool,
     tls: OnceLock<Arc<Tls>>,
     pages: OnceLock<Arc<Pages>>,
@@ -36,20 +36,8 @@ pub struct WebPages {
 impl WebPages {
     /// Adds the pages to `console`. Returns `None` if they are off.
     pub fn mount(config: &Config, console: &AdminListener) -> Option<Arc<Self>> {
-        Self::create(config, console, false)
-    }
-
-    /// Like `mount`, for a gateway of a cluster. Its port must be open to the other machines, which is no decision of the
-    /// operator to take secret keys from them in the clear.
-    pub fn mount_in_cluster(config: &Config, console: &AdminListener) -> Option<Arc<Self>> {
-        Self::create(config, console, true)
-    }
-
-    fn create(
-        config: &Config,
-        console: &AdminListener,
-        guards_plain_http: bool,
-    ) -> Option<Arc<Self>> {
+        // Only a server for tests takes secret keys in the clear by default, here as in HTTP Basic authentication.
+        let guards_plain_http = !config.mode().accepts_basic_without_tls_by_default();
         config.console.pages.then(|| {
             let pages = Arc::new(Self {
                 proxies: trusted_proxies(&config.s3),
@@ -141,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gateway_of_a_cluster_refuses_plain_http_from_other_machines_unless_asked() {
+    fn plain_http_from_other_machines_is_refused_by_default() {
         for (peer, tls_version, has_public_url, is_refused) in [
             ("192.0.2.7:1", None, false, true),
             ("192.0.2.7:1", Some("1.3"), false, false),

@@ -17,7 +17,7 @@ const NAMES_MAX: usize = 32;
 /// Secrets of one kind, in the format of `cairn admin key secrets --json`. Has only their names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecretGroup {
-    /// Kind of the secrets.
+    /// Origin that all secrets of the group share.
     pub kind: SecretKind,
     /// Number of the secrets.
     pub count: usize,

@@ -61,7 +61,7 @@ fn lost(place: &KnownPlace) -> Finding {
         .about(Subject::Place(location.clone()), cause)
         .cure(
             "bring back the variable or the line that named it, or set it with `cairn admin config set`; if no \
-             backup is wanted, run `cairn admin config unset backup.destination`",
+             backup is needed, run `cairn admin config unset backup.destination`",
         )
 }
 
