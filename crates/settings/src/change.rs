@@ -122,6 +122,7 @@ impl Change {
                 .unwrap_or_else(|| Entry::new(text, false));
             next.entries.insert(name.clone(), entry);
         }
+        next.resume(|section| self.touches(section));
         let names = record.entries.keys().chain(next.entries.keys());
         let changed = names.filter(|name| record.entries.get(*name) != next.entries.get(*name));
         let changed: BTreeSet<String> = changed.cloned().collect();

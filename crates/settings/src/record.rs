@@ -29,6 +29,10 @@ pub(crate) struct Entry {
     pub(crate) sealed: Option<String>,
     /// Whether the value comes from the files or variables of all metadata nodes.
     pub(crate) is_pinned: bool,
+    /// Whether the value is that of a tier's last pins, which is kept but not used. The pins may be missing by accident,
+    /// or on purpose, to keep a clone of the machine away from the original's tier.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_suspended: bool,
 }
 
 impl Entry {
@@ -37,6 +41,7 @@ impl Entry {
             text: Some(text),
             sealed: None,
             is_pinned,
+            is_suspended: false,
         }
     }
 }
@@ -65,6 +70,19 @@ impl Record {
             .collect()
     }
 
+    /// Returns the sections of the tiers that are kept but not used.
+    pub(crate) fn suspended_sections(&self) -> BTreeSet<&str> {
+        let suspended = self.entries.iter().filter(|(_, entry)| entry.is_suspended);
+        suspended.map(|(name, _)| section_of(name)).collect()
+    }
+
+    /// Turns the last pins of the suspended tiers with the selected sections into stored values.
+    pub(crate) fn resume(&mut self, is_selected: impl Fn(&str) -> bool) {
+        for (name, entry) in &mut self.entries {
+            entry.is_suspended &= !is_selected(section_of(name));
+        }
+    }
+
     pub(crate) fn set_agreed(&mut self, area: Area) {
         self.agreed.insert(area.section().to_owned());
     }
@@ -89,17 +107,19 @@ impl Record {
 
     /// Makes `pins` the pinned settings of an area. A setting that is no longer pinned returns to its default, except
     /// for a retention, which must not become shorter because a line is missing, and for a whole tier, which may hold
-    /// data. A stored secret does not follow an address that the pins change.
+    /// data, and is only suspended. A stored secret does not follow an address that the pins change.
     pub(crate) fn adopt(&mut self, area: Area, pins: &Values) {
         let before = self.clone();
         self.entries.retain(|name, entry| {
+            if area == Area::Tiers && area.has(name) && (entry.is_pinned || entry.is_suspended) {
+                entry.is_pinned = false;
+                entry.is_suspended = !pins.keys().any(|pin| section_of(pin) == section_of(name));
+                return entry.is_suspended || pins.contains_key(name);
+            }
             if !area.has(name) || !entry.is_pinned || pins.contains_key(name) {
                 return true;
             }
             entry.is_pinned = false;
-            if area == Area::Tiers {
-                return !pins.keys().any(|pin| section_of(pin) == section_of(name));
-            }
             name == KEEP
                 || (name == RETENTION && entry.text.as_deref().is_some_and(is_long_retention))
         });
@@ -145,6 +165,7 @@ impl Record {
         for entry in self.entries.values_mut() {
             entry.is_pinned = false;
         }
+        self.resume(|_| true);
     }
 
     /// Raises the retention of backups to these values, each as far as it is lower.
@@ -197,8 +218,7 @@ impl Record {
     /// # Errors
     /// When a secret is not available.
     pub(crate) fn values(&self, area: Area) -> Result<Values, String> {
-        let mut entries = self.entries.iter();
-        match entries.find(|(name, entry)| area.has(name) && entry.text.is_none()) {
+        match self.in_use(area).find(|(_, entry)| entry.text.is_none()) {
             None => Ok(self.readable_values(area)),
             Some((name, entry)) if entry.sealed.is_some() => Err(format!(
                 "{name} cannot be decrypted: give this process the store's master key, or set the secret again"
@@ -211,10 +231,16 @@ impl Record {
 
     /// Returns the values of an area, without the secrets that are not available.
     pub(crate) fn readable_values(&self, area: Area) -> Values {
-        let entries = self.entries.iter().filter(|(name, _)| area.has(name));
-        entries
+        self.in_use(area)
             .filter_map(|(name, entry)| Some((name.clone(), entry.text.clone()?)))
             .collect()
+    }
+
+    /// Returns the entries of an area, without those of suspended tiers.
+    fn in_use(&self, area: Area) -> impl Iterator<Item = (&String, &Entry)> {
+        let suspended = self.suspended_sections();
+        let entries = self.entries.iter();
+        entries.filter(move |(name, _)| area.has(name) && !suspended.contains(section_of(name)))
     }
 }
 
@@ -355,14 +381,24 @@ mod tests {
     }
 
     #[test]
-    fn tier_outlasts_all_its_pins_but_a_single_line_can_be_removed() {
+    fn tier_without_its_pins_is_kept_but_not_used_until_they_return_or_it_is_resumed() {
         let pins = [("tiers.a.url", "s3://a"), ("tiers.a.region", "eu-1")];
-        for (left, expected) in [(&pins[..0], &pins[..]), (&pins[..1], &pins[..1])] {
-            let mut record = Record::default();
-            record.adopt(Area::Tiers, &values(&pins));
-            record.adopt(Area::Tiers, &values(left));
-            assert_eq!(record.values(Area::Tiers).unwrap(), values(expected));
-        }
+        let mut record = Record::default();
+        record.adopt(Area::Tiers, &values(&pins));
+        assert_eq!(
+            on_node(&record, Area::Tiers, &pins[..1]),
+            values(&pins[..1])
+        );
+
+        record.adopt(Area::Tiers, &Values::new());
+
+        assert!(on_node(&record, Area::Tiers, &[]).is_empty());
+        assert_eq!(
+            on_node(&record, Area::Tiers, &pins[..1]),
+            values(&pins[..1])
+        );
+        record.resume(|section| section == "tiers.a");
+        assert_eq!(on_node(&record, Area::Tiers, &[]), values(&pins));
     }
 
     #[test]

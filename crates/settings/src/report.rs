@@ -127,6 +127,12 @@ impl Keeper {
             let areas = Area::ALL.into_iter().filter(|area| !area.is_of_gateways());
             let mut warnings: Vec<String> =
                 areas.flat_map(|area| nodes.differences(area)).collect();
+            warnings.extend(record.suspended_sections().into_iter().map(|section| {
+                format!(
+                    "{section} is not used, because its lines or variables are gone: put them back, or set \
+                     {section}.url again to use the values that the store has kept"
+                )
+            }));
             warnings.extend(nodes.faults());
             if !self.is_alone() {
                 warnings.extend(gateways.faults());

@@ -107,7 +107,7 @@ impl Keeper {
                     next.entries.retain(|name, _| !is_within(name, &section));
                 }
                 Err(reason) => {
-                    tracing::info!(tier, %reason, "kept a tier that no file or variable names any more");
+                    tracing::info!(tier, %reason, "suspended a tier that no file or variable names any more");
                 }
             }
         }
@@ -120,8 +120,12 @@ impl Keeper {
         tier: &str,
     ) -> Result<(), ChangeError> {
         if let Some(contents) = inventory.tiers.get(tier) {
+            let advice = match contents.further_copies {
+                0 => "",
+                _ => ": `cairn admin backup` shows the retention, and any former place that keeps them",
+            };
             return Err(ChangeError::Refused(format!(
-                "tier {tier} cannot be removed, because it holds {}",
+                "tier {tier} cannot be removed, because it holds {}{advice}",
                 describe_contents(contents, inventory.is_complete)
             )));
         }
@@ -180,7 +184,9 @@ impl Keeper {
         tier: &str,
         copies: &Copies,
     ) -> Result<Copies, String> {
-        let config = self.config_of(record, Area::Tiers);
+        let mut record = record.clone();
+        record.resume(|suspended| suspended == section(tier));
+        let config = self.config_of(&record, Area::Tiers);
         let mut config = config.map_err(|error| error.to_string())?;
         let settings = config.tiers.remove(tier).ok_or("it is not configured")?;
         let lookup = self.running.find_missing(settings, copies.clone());

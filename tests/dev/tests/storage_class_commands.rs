@@ -116,7 +116,13 @@ fn tier_must_be_configured_and_outlasts_its_variables_only_while_it_is_needed() 
     assert!(listed.as_array().unwrap().contains(&mapping), "{listed}");
     server.kill();
     let server = Server::start(&options);
-    assert_prints(&server, &words("config show tiers"), &["s3://archive"]);
+    assert_prints(
+        &server,
+        &words("config show tiers"),
+        &["s3://archive", "is not used"],
+    );
+    let warning = ["warning: tier cold is not configured on the server"];
+    assert_prints(&server, &["status"], &warning);
     server.kill();
 
     let server = Server::start(&with_tier);

@@ -225,6 +225,13 @@ fn tier_that_is_away_only_delays_the_work_and_outlasts_its_variables() {
         .retain(|(name, _)| !name.starts_with("CAIRN_TIERS"));
     pair.server = Server::start(&without_tier);
     let server = &pair.server;
+    eventually(server, || {
+        all_fail(server) && server.log().contains("set tiers.cold.url")
+    });
+    admin(
+        server,
+        &format!("config set tiers.cold.url=s3://{BUCKET}/copies"),
+    );
     await_restore(server, "old", &old);
     eventually(server, || {
         is_archived(server, "new") && pair.copies().len() == 2
@@ -336,7 +343,9 @@ fn mapping_archives_existing_versions_and_they_stay_restorable_without_it() {
     let content = put_cold(server, "key", 100 * KIB);
     assert!(!is_archived(server, "key"));
 
-    admin(server, MAP_GLACIER);
+    let refused = server.admin(&MAP_GLACIER.split(' ').collect::<Vec<_>>());
+    assert!(refused.stderr.contains("has objects of GLACIER") && !refused.status.success());
+    admin(server, &format!("{MAP_GLACIER} --yes"));
     eventually(server, || {
         is_archived(server, "key") && pair.copies().len() == 2
     });
