@@ -71,7 +71,7 @@ async fn check_plan(plan: &Plan, admin: &AccessAdmin, attempts: u32) -> Result<(
 }
 
 /// Applies the entries in order, and waits until they hold on every gateway. A server cannot consent to a loss, so it
-/// leaves out each entry that would cause one, and returns the first of these as the inner error.
+/// leaves out each entry that would cause one or needs such an entry, and returns the first of these as the inner error.
 async fn apply_plan(
     plan: &Plan,
     admin: &AccessAdmin,
@@ -93,8 +93,11 @@ async fn apply_plan(
             }));
             continue;
         }
-        let done = retry(attempts, || apply(admin, entry)).await;
-        needs_barrier |= done.map_err(failed)?.needs_barrier();
+        match retry(attempts, || apply(admin, entry)).await {
+            // The plan was checked as a whole, so this entry needs a user that was left out.
+            Err(ChangeError::NoSuch(_) | ChangeError::Refused(_)) if consent.is_err() => {}
+            done => needs_barrier |= done.map_err(failed)?.needs_barrier(),
+        }
     }
     if needs_barrier {
         admin.users.barrier().await;

@@ -6,7 +6,7 @@
 use cairn_access_admin::AccessAdmin;
 use cairn_access_admin::buckets::BucketAdmin;
 use cairn_access_admin::buckets::due::Expiry;
-use cairn_access_admin::users::NewKey;
+use cairn_access_admin::users::{NewKey, Subject, UserSpec};
 use cairn_admin_api::ChangeError;
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_types::lock::{BucketLock, RetentionMode};
@@ -34,16 +34,28 @@ pub(crate) fn losses<'a>(
         match entry {
             Declaration::Bucket(spec) => Ok(of_bucket(&admin.buckets, spec, deadline).await?),
             Declaration::Key(new) => of_key(admin, new).await,
+            Declaration::User(spec) => of_user(admin, Subject::User, spec).await,
+            Declaration::Account(spec) => of_user(admin, Subject::Account, spec).await,
             Declaration::AbsentBucket(_)
             | Declaration::AbsentUser(_)
             | Declaration::AbsentAccount(_)
-            | Declaration::Account(_)
-            | Declaration::User(_)
             | Declaration::AbsentKey(..)
             | Declaration::AbsentGrant(_)
             | Declaration::Grant(_) => Ok(Vec::new()),
         }
     })
+}
+
+/// Describes what a new user or account would inherit from a deleted one with its id.
+async fn of_user(
+    admin: &AccessAdmin,
+    subject: Subject,
+    spec: &UserSpec,
+) -> Result<Vec<String>, ChangeError> {
+    let users = admin.users.of(subject);
+    let directory = users.directory().await?;
+    let id = spec.account(subject)?.id;
+    Ok(Vec::from_iter(users.inheritance(&directory, &id).await))
 }
 
 async fn of_key(admin: &AccessAdmin, new: &NewKey) -> Result<Vec<String>, ChangeError> {

@@ -91,11 +91,8 @@ async fn apply_identity(
     if entry.is_some() {
         return Ok(users.updated(&id, !(is_account_current && is_key_current)));
     }
-    // A retired id is accepted, because the file is applied at each start, also after the user's removal by hand.
+    // `losses` has reported a retired id, so the caller has consented to it.
     let inheritance = users.inheritance(&directory, &id).await;
-    if let Some(inheritance) = &inheritance {
-        tracing::warn!(inheritance, "provisioned a retired id again");
-    }
     let text = format!("created {subject} {id}");
     Ok(UserChangeResult::new(&id, true, text).with_warning(inheritance))
 }

@@ -1,4 +1,6 @@
+use cairn_admin_api::ChangeError;
 use cairn_s3::dialect::Dialect;
+use cairn_types::account::CanonicalId;
 
 use super::Provisioner;
 use crate::test_cluster::TestCluster;
@@ -59,4 +61,28 @@ async fn server_starts_and_leaves_out_only_the_entry_that_needs_consent() {
     let directory = cluster.admin.users.directory().await.unwrap();
     let (user, _) = directory.key("JOB1").unwrap();
     assert!(user.key_terms["JOB1"].expires_ms.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn server_leaves_out_a_retired_id_with_all_that_needs_it() {
+    let cluster = TestCluster::start().await;
+    let id = CanonicalId::parse("ann").unwrap();
+    let identities = cluster.admin.users.service();
+    let retired = identities.change_without_barrier(|transaction| {
+        transaction.retire(&id);
+        Ok::<_, ChangeError>(())
+    });
+    retired.await.unwrap();
+    let text = "users: [{id: ann, access_key: ANN1, secret_key: first-secret}]\n\
+                keys: [{user: ann, access_key: JOB1, secret_key: second-secret}]\n\
+                buckets: [{name: of-ann, owner: ann}, other]";
+
+    provisioner(&cluster, text)
+        .apply(&cluster.admin)
+        .await
+        .unwrap();
+
+    assert_eq!(cluster.bucket_names().await, ["other"]);
+    let directory = cluster.admin.users.directory().await.unwrap();
+    assert!(directory.key("ANN1").is_none());
 }
