@@ -144,8 +144,8 @@ def random_etags(_options: object) -> None:
         assert "does not use TLS" in str(run_import(cairn.environment() | keys, encrypted, codes=(1,)))
         cairn.run("start --bytes-per-second 5MiB", source)
         cairn.run("status --wait", codes=(2,))
-        (warning,) = cairn.run("start --skip etag", source)["warnings"]
-        assert warning.startswith("data has lost a limit"), warning
+        (job,) = cairn.run("start --skip etag", source)["buckets"]
+        assert job["throttle"]["bytes_per_second"] == 5 * MIB, job
         assert cairn.run("status --wait")["buckets"][0]["is_ready_to_switch"]
 
 

@@ -18,9 +18,7 @@ use http::Method;
 
 pub use crate::secret::SourceEndpoint;
 use crate::settings::{self, Applied, Stage};
-use crate::{
-    ImportError, Importer, Job, Phase, Server, StoredSource, Survey, Throttle, plan, secret,
-};
+use crate::{ImportError, Importer, Job, Phase, Server, StoredSource, Survey, plan, secret};
 pub use messages::{
     Action, ChangeRequest, ImportStatus, Imports, Plan, PlanRequest, PlannedBucket, RefusedBucket,
     StartRequest, StatusRequest, SurveyRequest,
@@ -73,7 +71,7 @@ impl Control {
         })
     }
 
-    /// Starts imports, and replaces the keys and limits of running ones.
+    /// Starts imports, and changes the keys and limits of running ones.
     ///
     /// # Errors
     /// As for [`Self::plan`], or the secret cannot be encrypted.
@@ -82,21 +80,7 @@ impl Control {
             let (server, names) = self.open(&request.source, &request.buckets).await?;
             let source = request.source.seal(&self.importer.keys).await?;
             let start = |bucket| self.start_bucket(bucket, &server, &source, &request);
-            let limited = self.losing_limits(&names, request.throttle).await?;
-            let mut imports = for_each(names, start).await;
-            let renewed = imports
-                .buckets
-                .iter()
-                .filter(|one| limited.contains(&one.bucket));
-            let warnings = renewed.map(|one| {
-                format!(
-                    "{} has lost a limit: to keep it, repeat the command with --bytes-per-second or \
-                     --requests-per-second",
-                    one.bucket
-                )
-            });
-            imports.warnings = warnings.collect();
-            Ok(imports)
+            Ok(for_each(names, start).await)
         })
     }
 
@@ -201,22 +185,6 @@ impl Control {
             })
             .collect();
         Ok(result)
-    }
-
-    /// Returns those of the named buckets whose running import has a limit that `throttle` lacks.
-    async fn losing_limits(
-        &self,
-        names: &BTreeSet<String>,
-        throttle: Throttle,
-    ) -> Result<BTreeSet<String>, ImportError> {
-        let is_losing = |job: &Job| {
-            let old = job.throttle;
-            !job.has_ended()
-                && ((old.bytes_per_second.is_some() && throttle.bytes_per_second.is_none())
-                    || (old.requests_per_second.is_some()
-                        && throttle.requests_per_second.is_none()))
-        };
-        Ok(&self.select(Vec::new(), is_losing).await? & names)
     }
 
     /// Connects to a source, and returns the named buckets, or all that it has.

@@ -67,6 +67,7 @@ pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
         throttle,
         changes_url: false,
         resets_skips: false,
+        resets_limits: false,
     };
     let imports: Imports = context.admin(START_PATH, &request).await?;
     let started = words::start_done(imports.buckets.len());

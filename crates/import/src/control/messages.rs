@@ -105,6 +105,9 @@ pub struct StartRequest {
     /// Whether the source's `skips` replace those of a running import, instead of being added.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub resets_skips: bool,
+    /// Whether a running import loses the limits that `throttle` lacks, instead of keeping them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub resets_limits: bool,
 }
 
 /// Request for the state of imports.

@@ -1,7 +1,7 @@
 //! Rules for the changes of a job. Does no I/O.
 
 use super::messages::{Action, ImportStatus, StartRequest};
-use crate::{Comparison, Decision, ImportError, Job, Phase, StoredSource};
+use crate::{Comparison, Decision, ImportError, Job, Phase, StoredSource, Throttle};
 
 /// Note in the job of an abandoned import.
 const ABANDONED: &str = "the import was abandoned without a comparison: versions may be missing, and lifecycle rules \
@@ -120,7 +120,7 @@ pub(super) const fn is_abandoned(job: &Job) -> bool {
     matches!(job.phase, Phase::Detaching | Phase::Finished) && job.report.is_none()
 }
 
-/// Replaces the source and the limits of a running import, and adds to the names that it passes over.
+/// Replaces the source and the named limits of a running import, and adds to the names that it passes over.
 pub(super) fn renew(
     job: &mut Job,
     source: &StoredSource,
@@ -145,7 +145,15 @@ pub(super) fn renew(
     if !request.resets_skips {
         job.source.skips.extend(earlier.skips);
     }
-    job.throttle = request.throttle;
+    if request.resets_limits {
+        job.throttle = Throttle::default();
+    }
+    let kept = job.throttle;
+    let named = request.throttle;
+    job.throttle = Throttle {
+        bytes_per_second: named.bytes_per_second.or(kept.bytes_per_second),
+        requests_per_second: named.requests_per_second.or(kept.requests_per_second),
+    };
     Ok(())
 }
 
@@ -196,17 +204,29 @@ mod tests {
     }
 
     #[test]
-    fn new_keys_keep_the_skipped_names_unless_they_are_reset() {
+    fn new_keys_keep_the_skipped_names_and_the_limits_unless_they_are_reset() {
         let request = r#"{"source": {"url": "", "region": "", "access_key": "", "secret_key": ""}, "buckets": []}"#;
         let mut request: StartRequest = serde_json::from_str(request).unwrap();
         let mut job = after(&[]).unwrap();
         let mut source = job.source.clone();
         job.source.skips.insert(crate::Skip::Policy);
         source.skips.insert(crate::Skip::Etag);
+        let limit = std::num::NonZeroU64::new(5);
+        job.throttle.bytes_per_second = limit;
+        request.throttle.requests_per_second = limit;
         renew(&mut job, &source, &request, 1).unwrap();
         assert_eq!(job.source.skips.len(), 2);
+        assert_eq!(
+            (
+                job.throttle.bytes_per_second,
+                job.throttle.requests_per_second
+            ),
+            (limit, limit)
+        );
         request.resets_skips = true;
+        request.resets_limits = true;
         renew(&mut job, &source, &request, 2).unwrap();
+        assert_eq!(job.throttle, request.throttle);
         assert_eq!((job.source, job.skipped_ms), (source, Some(1)));
     }
 

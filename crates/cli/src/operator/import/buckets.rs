@@ -46,7 +46,7 @@ pub(crate) enum BucketCommand {
     /// Start to copy buckets, with their settings and all versions.
     ///
     /// Each bucket must be new or empty here. The server copies in the background, and only reads from the source.
-    /// Another run adds buckets, and replaces the keys, certificates and limits of running imports.
+    /// Another run adds buckets, and replaces the keys and certificates of running imports, and the limits that it names.
     Start {
         #[command(flatten)]
         source: SourceArguments,
@@ -56,6 +56,9 @@ pub(crate) enum BucketCommand {
         /// Limit for the requests of the copy on each gateway [default: no limit].
         #[arg(long, value_name = "N")]
         requests_per_second: Option<NonZeroU64>,
+        /// Remove the limits of running imports, except those that this command names.
+        #[arg(long)]
+        reset_limits: bool,
         /// Accept a new URL for running imports. It must be the same server: copies that it lacks are removed.
         #[arg(long)]
         change_url: bool,
@@ -209,6 +212,7 @@ pub(super) fn run(cli: &Cli, command: &BucketCommand) -> Result<ExitCode> {
             source,
             bytes_per_second,
             requests_per_second,
+            reset_limits,
             change_url,
         } => {
             let body = StartRequest {
@@ -219,6 +223,7 @@ pub(super) fn run(cli: &Cli, command: &BucketCommand) -> Result<ExitCode> {
                     requests_per_second: *requests_per_second,
                 },
                 changes_url: *change_url,
+                resets_limits: *reset_limits,
                 resets_skips: source.skip.iter().any(|name| name == SKIP_NONE),
             };
             request(cli.api.post_slow(START_PATH, &body))?
