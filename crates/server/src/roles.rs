@@ -175,7 +175,7 @@ async fn serve(setup: RoleSetup, signals: StopSignals) -> Result<()> {
     let (audit, audit_tasks) =
         MonitoredProcess::new(role, &config).start_audit(&config, &remotes, &context)?;
     let pages = match role {
-        Role::Gateway => WebPages::mount_in_cluster(&config, &console),
+        Role::Gateway => WebPages::mount(&config, &console),
         Role::Meta | Role::Storage => None,
     };
     let console_tasks = context.tasks.child();

@@ -13,6 +13,8 @@ services:
       CAIRN_ROOT_SECRET_KEY:
       CAIRN_SERVE_STATE_DIRECTORY: /state
       CAIRN_SERVE_PUBLIC_URL: http://127.0.0.1:9000
+      # Behind the published port, the server cannot tell that the browser is on this machine.
+      CAIRN_CONSOLE_PUBLIC_URL: http://127.0.0.1:9001
       # Created at the first start. Back it up: without it, no object can be read.
       CAIRN_CLUSTER_MASTER_KEY_FILE: /state/master.key
 #websites       CAIRN_WEBSITE_ADDRESS: 0.0.0.0:9003
