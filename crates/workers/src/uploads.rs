@@ -17,6 +17,7 @@ use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{ListUploads, ListedUpload, UploadKey};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::time::Timestamp;
+use futures::TryStreamExt;
 use futures::future::BoxFuture;
 
 use crate::IsResponsible;
@@ -62,7 +63,7 @@ enum ExpiryError {
 type Deadlines = HashMap<GroupId, Timestamp>;
 
 impl UploadExpiry {
-    /// Lets the default time apply to a store, and to all restores of it. Only for a store that was just created.
+    /// Lets the default time apply to a store, and to all restores of it. Only for a store without uploads.
     ///
     /// # Errors
     /// See `WorkRecords::put`.
@@ -96,8 +97,7 @@ impl UploadExpiry {
         if layout.controls().is_collector_off || layout.controls().is_quiet {
             return Ok(());
         }
-        let records = WorkRecords::new(self.meta.clone());
-        if self.is_default && records.get(DEFAULT_RECORD).await?.is_none() {
+        if self.is_default && !self.applies_default().await? {
             return Ok(());
         }
         let mut result = Ok(());
@@ -107,6 +107,24 @@ impl UploadExpiry {
             }
         }
         result
+    }
+
+    /// Whether the default time applies. Enables it in a store without buckets, which has no upload to lose, because
+    /// the creation of a store can be interrupted before its record is written.
+    async fn applies_default(&self) -> Result<bool, QueryError> {
+        if WorkRecords::new(self.meta.clone())
+            .get(DEFAULT_RECORD)
+            .await?
+            .is_some()
+        {
+            return Ok(true);
+        }
+        let buckets = Buckets::new(self.meta.clone());
+        let is_empty = buckets.all(None).try_next().await?.is_none();
+        if is_empty && let Err(error) = Self::enable_default(&self.meta).await {
+            tracing::debug!(%error, "failed to enable the default for forgotten uploads");
+        }
+        Ok(false)
     }
 
     /// Visits the buckets of a group that have open uploads.
