@@ -1,4 +1,4 @@
-"""A cold tier that fails or loses an object, and an archived object that is deleted by mistake."""
+"""A cold tier that fails, is removed or loses an object, and an archived object that is deleted by mistake."""
 
 import contextlib
 import json
@@ -11,7 +11,7 @@ from client import BUCKET
 from key_model import ARCHIVE_PREFIX, Write, read
 from owner import Owner, action
 from play import NOTICE_SECONDS, RECOVERY_SECONDS
-from violation import Violation
+from violation import Violation, expect_refusal
 
 
 def has_working_tier(owner: Owner) -> bool:
@@ -62,6 +62,28 @@ def stop_the_tier(owner: Owner) -> None:
         owner.expect_report(lambda report: report.reports({"tier-failing"}), "the tier")
         owner.tier.start()
         await_archiving(owner, key)
+        expect_content(owner, key, content)
+
+
+@action(2, when=has_working_tier)
+def start_without_the_tier_and_remove_it(owner: Owner) -> None:
+    with new_object(owner) as (key, content):
+        await_archiving(owner, key)
+        places = owner.machine.configuration.places
+        pins = {name: value for name, value in places.items() if name.startswith("CAIRN_TIERS_")}
+        owner.machine.stop()
+        for name in pins:
+            del places[name], owner.machine.server.variables[name]
+        owner.start()
+        owner.expect(lambda status: status.reports({"tier-missing"}), "unnoticed", "the cold tier is not used")
+        owner.must("storage-class", "unset", "GLACIER")
+        for change in (("unset", "tiers.cold"), ("set", f"tiers.cold.url=s3://{BUCKET}/empty")):
+            result = owner.machine.admin("config", *change, "--force", "--yes")
+            expect_refusal(result, "tier cold", "archived", f"`config {change[0]}` cuts off the objects in the tier")
+        owner.machine.stop()
+        places.update(pins)
+        owner.start()
+        owner.must("storage-class", "set", "GLACIER", "--tier", "cold", "--yes")
         expect_content(owner, key, content)
 
 

@@ -1,5 +1,7 @@
 //! `cairn admin storage-class`: shows and changes the targets of the storage classes.
 
+mod consequences;
+
 use cairn_admin_api::ChangeError;
 use cairn_census::storage_classes::{MappingError, map_to_pool, map_to_tier, unmap};
 use cairn_census::tiers::TierInventory;
@@ -42,6 +44,9 @@ pub struct ClassChange {
     pub class: String,
     /// New target; `None` makes the class a label.
     pub target: Option<Target>,
+    /// Whether the operator accepts that objects get less parity, or that existing ones are archived.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub yes: bool,
 }
 
 /// Target of a storage class as the operator has entered it.
@@ -116,6 +121,11 @@ pub(crate) async fn map(admin: &Admin, request: ClassChange) -> Result<ClassMapp
             let profile = parse_profile(profile)?;
             // The mapping refuses an invalid name.
             let disk_class = parse_disk_class(disk_class).unwrap_or(disk_class);
+            if !request.yes
+                && let Some(loss) = consequences::of_pool(&*manager.layout().await?, class, profile)
+            {
+                return Err(ChangeError::Unconfirmed(vec![loss]));
+            }
             map_to_pool(meta, topology, shards, class, profile, disk_class)
                 .await
                 .map_err(change_error)?;
@@ -128,6 +138,12 @@ pub(crate) async fn map(admin: &Admin, request: ClassChange) -> Result<ClassMapp
             }
             if let Some(reason) = missing_tier(&manager.topology.current(), tier, &meta_nodes) {
                 return Err(ChangeError::Refused(reason));
+            }
+            if !request.yes
+                && let Some(loss) =
+                    consequences::of_tier(meta, &*manager.layout().await?, class).await
+            {
+                return Err(ChangeError::Unconfirmed(vec![loss]));
             }
             map_to_tier(meta, class, tier).await.map_err(change_error)?;
         }

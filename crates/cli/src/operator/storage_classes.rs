@@ -4,12 +4,10 @@ use anyhow::Result;
 use cairn_admin::storage_classes::{
     ClassChange, ClassMapping, LIST_PATH, MAP_PATH, TIERS_PATH, Target, TierUse,
 };
-use cairn_types::cluster::Profile;
-use cairn_types::storage_class::{StorageClass, disk_class_name};
+use cairn_types::storage_class::disk_class_name;
 use clap::{ArgGroup, Subcommand};
 
-use super::{Cli, report_line, request};
-use crate::operator::require_consent;
+use super::{Cli, block_on, consent, report_line, request};
 use crate::text::Table;
 
 #[derive(Debug, Subcommand)]
@@ -34,7 +32,8 @@ pub(crate) enum StorageClassCommand {
         /// Name of a tier that all metadata nodes have in their settings, as `[tiers.NAME]`.
         #[arg(long, value_name = "NAME")]
         tier: Option<String>,
-        /// Accept a profile with less parity than that of STANDARD. Without a terminal, the command needs this then.
+        /// Accept less parity than that of STANDARD, or the archiving of existing objects. Without a terminal, the
+        /// command needs this then.
         #[arg(long)]
         yes: bool,
     },
@@ -49,7 +48,7 @@ pub(crate) enum StorageClassCommand {
 
 /// Runs a subcommand of `cairn admin storage-class`.
 pub(super) fn run(cli: &Cli, command: Option<&StorageClassCommand>) -> Result<()> {
-    let (class, target) = match command.unwrap_or(&StorageClassCommand::List) {
+    let (class, target, yes) = match command.unwrap_or(&StorageClassCommand::List) {
         StorageClassCommand::List => {
             let all: Vec<ClassMapping> = request(cli.api.get(LIST_PATH))?;
             all.iter().for_each(warn);
@@ -62,19 +61,19 @@ pub(super) fn run(cli: &Cli, command: Option<&StorageClassCommand>) -> Result<()
             tier,
             yes,
         } => {
-            if let Some(profile) = profile {
-                confirm_parity(cli, class, profile, *yes)?;
-            }
             let pool = profile.clone().map(|profile| Target::Pool {
                 profile,
                 disk_class: disk_class.clone().unwrap_or_default(),
             });
-            (class.clone(), pool.or(tier.clone().map(Target::Tier)))
+            (class.clone(), pool.or(tier.clone().map(Target::Tier)), *yes)
         }
-        StorageClassCommand::Unset { class } => (class.clone(), None),
+        StorageClassCommand::Unset { class } => (class.clone(), None, false),
     };
-    let body = ClassChange { class, target };
-    let mapping: ClassMapping = request(cli.api.post(MAP_PATH, &body))?;
+    let mut body = ClassChange { class, target, yes };
+    let mapping: ClassMapping = consent::send(|yes| {
+        body.yes |= yes;
+        block_on(cli.api.post(MAP_PATH, &body))
+    })?;
     warn(&mapping);
     cli.print(&mapping, || {
         with_tier_contents(cli, &mapping_text(&mapping))
@@ -100,25 +99,6 @@ fn with_tier_contents(cli: &Cli, text: &str) -> String {
 fn warn(mapping: &ClassMapping) {
     if let Some(warning) = &mapping.warning {
         report_line(&format!("warning: {warning}"));
-    }
-}
-
-/// Requires the operator's consent to a profile with less parity than that of `STANDARD`. The server rejects an invalid one.
-fn confirm_parity(cli: &Cli, class: &str, typed: &str, yes: bool) -> Result<()> {
-    let all: Vec<ClassMapping> = request(cli.api.get(LIST_PATH))?;
-    let standard = all
-        .iter()
-        .find(|mapping| mapping.class == StorageClass::Standard.name());
-    let standard = standard.and_then(|mapping| Profile::parse(&mapping.profile).ok());
-    match (Profile::parse(typed), standard) {
-        (Ok(chosen), Some(standard)) if chosen.m() < standard.m() => require_consent(
-            yes,
-            &format!(
-                "With {chosen}, objects of {class} survive fewer failed disks than those of STANDARD with {standard}. \
-                 Lifecycle rules and `convert` move existing objects there too."
-            ),
-        ),
-        _ => Ok(()),
     }
 }
 
