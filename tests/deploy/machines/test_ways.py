@@ -92,6 +92,8 @@ class Ways(unittest.TestCase):
             "stopped": "has_metadata yes\nmembers m0 m1 m2\nhas_stopped_role yes",
             "damaged": "has_metadata yes\nmembers m0 m1 m2\nis_damaged yes",
             "unregistered": "has_metadata yes",
+            "serving": "has_metadata yes\nhas_leader yes",
+            "new": "has_metadata yes\nis_new yes",
         }
         directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
         (directory / "id").write_text("7d")
@@ -132,6 +134,7 @@ class Ways(unittest.TestCase):
             "intact unreachable unreachable",
             "intact unreachable damaged",
             "intact intact deleted",
+            "intact serving serving",
             "unregistered unregistered unregistered",
         ):
             result = self.recover(*replicas.split())
@@ -142,6 +145,9 @@ class Ways(unittest.TestCase):
     def test_proven_loss_of_most_replicas_leads_to_their_comparison(self) -> None:
         for lost in ("wiped", "damaged", "unregistered", "deleted"):
             self.assertIn("changed by stop_enabled_roles", self.recover("intact", lost, lost).stdout, lost)
+
+    def test_emptied_nodes_that_wait_for_a_machine_that_is_gone_are_no_majority(self) -> None:
+        self.assertIn("changed by stop_enabled_roles", self.recover("new", "new", "deleted").stdout)
 
     def test_last_question_shows_its_list_once_and_keeps_errors(self) -> None:
         listed = "If this is the real store, it will:\n  send alerts\nAny other copy that uses /backup stops."

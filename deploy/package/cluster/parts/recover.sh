@@ -160,20 +160,23 @@ roles_state() {
     if [ -n "$(machines_with has_stopped_role)" ]; then echo stopped; else echo running; fi
 }
 
-# Prints majority if most metadata nodes may have an intact replica, and otherwise minority. A replica counts as lost only
-# with a proof: its files are gone, its node has recorded damage, it has never been part of the cluster that the others
-# remember, or the operator has deleted its machine from the directory.
+# Succeeds if a machine's replica is proven to be lost. The second argument has the members that other nodes remember.
+is_replica_lost() {
+    [ -z "${facts[$1 is_unreachable]:-}${facts[$1 has_leader]:-}" ] || return 1
+    # A machine that the operator has deleted from the directory has no facts.
+    [[ -z ${facts[$1 has_metadata]:-} || -n ${facts[$1 is_damaged]:-}${facts[$1 is_new]:-} ]] ||
+        # An emptied node joins the cluster of a survivor, but cannot register without a majority.
+        [[ -n $2 && -z ${facts[$1 members]:-} ]]
+}
+
+# Prints majority if most metadata nodes may have an intact replica, and otherwise minority.
 metadata_state() {
     local machine remembered='' members intact=0
     for machine in "${metas[@]}"; do remembered=${facts[$machine members]:-$remembered}; done
     members=("$directory"/meta/*)
     [ -z "$remembered" ] || read -ra members <<<"$remembered"
     for machine in "${members[@]##*/}"; do
-        if [ -n "${facts[$machine is_unreachable]:-}" ] ||
-            [[ -n ${facts[$machine has_metadata]:-} && -z ${facts[$machine is_damaged]:-} &&
-                (-n ${facts[$machine members]:-} || -z $remembered) ]]; then
-            intact=$((intact + 1))
-        fi
+        is_replica_lost "$machine" "$remembered" || intact=$((intact + 1))
     done
     if ((2 * intact > ${#members[@]})); then echo majority; else echo minority; fi
 }

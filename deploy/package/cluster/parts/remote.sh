@@ -339,6 +339,8 @@ describe_store() {
     metadata=$(paths_in meta directory)
     if [ -d "$metadata/db" ] || [ -d "$metadata/salvage" ]; then echo 'has_metadata yes'; fi
     if [ -e "$metadata/DAMAGED" ]; then echo 'is_damaged yes'; fi
+    if grep -qsx 'cluster none' "$metadata/NODE"; then echo 'is_new yes'; fi
+    if cairn healthcheck --config "$settings/meta.toml" &>/dev/null; then echo 'has_leader yes'; fi
     # A node writes this file once it is part of a working cluster. Its list `members` has entries NAME=ADDRESS.
     if [ -s "$metadata/db/members" ]; then
         echo "members $(tr -d ' \n' <"$metadata/db/members" | grep -o '"members":[^]]*' | grep -o '[^"]*=' | tr -d = | xargs)"
