@@ -193,17 +193,19 @@ fn starts_of_ages(points: &[StoredState], time: StoreTime) -> Vec<u64> {
     let mut latest_earlier_ms = 0;
     let mut are_behind = Vec::new();
     for (point, start_ms) in points.iter().zip(&starts) {
-        are_behind.push(*start_ms < latest_earlier_ms);
+        are_behind.push(point.is_readable() && *start_ms < latest_earlier_ms);
         if point.is_readable() {
             latest_earlier_ms = latest_earlier_ms.max(*start_ms);
         }
     }
     let mut next_ms = time.latest_ms;
-    for (start_ms, is_behind) in starts.iter_mut().zip(are_behind).rev() {
-        if !is_behind {
+    for ((point, start_ms), is_behind) in points.iter().zip(&mut starts).zip(are_behind).rev() {
+        if is_behind {
+            *start_ms = next_ms;
+        } else if point.is_readable() {
             next_ms = *start_ms;
         }
-        *start_ms = next_ms.max(time.corrected_ms);
+        *start_ms = time.corrected_ms.max(*start_ms);
     }
     starts
 }
