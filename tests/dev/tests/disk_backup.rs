@@ -28,6 +28,16 @@ fn stop(server: Server) {
     assert!(server.terminate(TIMEOUT).success());
 }
 
+/// Verifies the backup on the disks. The command exits with 2, because the objects have no backup.
+fn verify(server: &Server) -> Value {
+    let ran = server.admin(&["backup", "verify", "--wait", "--json"]);
+    let report: Value = serde_json::from_str(&ran.stdout).unwrap();
+    assert_eq!(ran.status.code(), Some(2), "{}", ran.stderr);
+    let has_passed = report["request_error"].is_null() && report["verified_ms"].is_u64();
+    assert!(has_passed && report["log_error"].is_null(), "{report}");
+    report
+}
+
 /// Runs `cairn admin backup`.
 fn backup(server: &Server, arguments: &[&str]) -> Value {
     let ran = server.admin(&[&["backup", "--json"], arguments].concat());
@@ -101,7 +111,7 @@ fn four_of_six_disks_bring_back_versions_locks_and_users_and_list_what_is_newer(
         (response.header("x-amz-version-id").unwrap().to_owned(), len)
     };
     let versions = [10, 100_000].map(put);
-    backup(&server, &["verify", "--wait"]);
+    verify(&server);
     restore(&options.disks, 1, "stop the server first");
     put(200_000);
     server.kill();
@@ -179,7 +189,7 @@ fn lost_segment_causes_a_new_snapshot_which_replaces_the_old_one() {
     await_backup(&server, |backup| backup["restorable_ms"].is_u64());
     let earlier = pieces(&options);
     let objects = InlineObjects::create(server.client(), 1);
-    let first = backup(&server, &["verify", "--wait"]);
+    let first = verify(&server);
     let mut lost = pieces(&options);
     lost.retain(|piece| !earlier.contains(piece) && piece.to_string_lossy().contains("_log_"));
     objects.put(1);
@@ -202,7 +212,7 @@ fn lost_segment_causes_a_new_snapshot_which_replaces_the_old_one() {
 fn salvage_that_loses_changes_begins_a_quiet_history_with_its_own_backup() {
     let (_scratch, options, server) = start(1, &[]);
     InlineObjects::create(server.client(), 3);
-    backup(&server, &["verify", "--wait"]);
+    verify(&server);
     stop(server);
     let meta = options.disks[0].join("meta");
     damage(&meta, "log", 2, 3);
@@ -237,7 +247,7 @@ fn salvage_that_loses_changes_begins_a_quiet_history_with_its_own_backup() {
 fn newer_metadata_is_replaced_only_on_request_and_can_be_put_back() {
     let (scratch, options, server) = start(1, &[]);
     InlineObjects::create(server.client(), 1);
-    backup(&server, &["verify", "--wait"]);
+    verify(&server);
     stop(server);
     let server = Server::start(&options.clone().env("CAIRN_BACKUP_ON_DISKS", "false"));
     InlineObjects::new(server.client()).put(1);
