@@ -50,12 +50,17 @@ pub enum BackupCall {
 /// Describes the points that a place had when it was last seen, as in `3 points at /mnt/a, the newest from …`.
 pub fn describe_place(place: &KnownPlace) -> String {
     let bound = if place.is_outdated { "at least " } else { "" };
-    let lock = (place.locked_until_ms).map(|until_ms| format!(", locked until {}", Time(until_ms)));
+    let lock = match place.locked_until_ms {
+        Some(until_ms) => format!(", locked until {}", Time(until_ms)),
+        None if place.is_outdated && place.location.starts_with("s3://") => {
+            ", with unknown locks".to_owned()
+        }
+        None => String::new(),
+    };
     format!(
-        "{bound}{} at {}, the newest from {}{}",
+        "{bound}{} at {}, the newest from {}{lock}",
         counted(place.points, "point"),
         place.location,
-        Time(place.newest_point),
-        lock.unwrap_or_default()
+        Time(place.newest_point)
     )
 }

@@ -44,8 +44,6 @@ pub struct KnownPlace {
     pub location: String,
     /// Number of the points; a lower bound if `is_outdated`.
     pub points: u64,
-    /// Number of the first point.
-    pub oldest_point: u64,
     /// Number of the last point.
     pub newest_point: u64,
     /// End of the last lock on a point, in milliseconds since 1970.
@@ -63,6 +61,8 @@ pub struct KnownPlace {
 struct LastPoint {
     location: String,
     id: LastPointId,
+    /// `None` also in the record of an earlier release.
+    locked_until_ms: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -87,7 +87,7 @@ impl BackupPlaces {
             places.stored = stored;
         }
         if let Some(last) = last.and_then(|last| serde_json::from_slice::<LastPoint>(&last).ok()) {
-            places.add_last_point(&last.location, last.id.number);
+            places.add_last_point(&last.location, last.id.number, last.locked_until_ms);
         }
         Ok(places)
     }
@@ -126,6 +126,19 @@ impl BackupPlaces {
         self.limit();
     }
 
+    /// Makes the entry of the configured destination the present one, if only the last point has revealed it so far.
+    pub fn assume_destination(&mut self, location: &str) {
+        let is_unseen = |place: &KnownPlace| place.is_outdated && place.is_at(location);
+        let present = self.present.as_ref();
+        if !present.is_some_and(|place| place.is_at(location))
+            && let Some(position) = self.former.iter().rposition(is_unseen)
+        {
+            let place = self.former.remove(position);
+            self.leave();
+            self.present = Some(place);
+        }
+    }
+
     /// Records the end of the backups. The points at the last destination still count.
     pub fn leave(&mut self) {
         let left = self.present.take();
@@ -133,16 +146,14 @@ impl BackupPlaces {
         self.limit();
     }
 
-    fn add_last_point(&mut self, location: &str, number: u64) {
+    fn add_last_point(&mut self, location: &str, number: u64, locked_until_ms: Option<u64>) {
         if std::mem::replace(&mut self.last_point, number) == number {
             return;
         }
         let mut added = KnownPlace::at(location);
         let present = self.present.as_mut().filter(|place| place.is_at(location));
         let place = present.unwrap_or(&mut added);
-        if place.points == 0 {
-            place.oldest_point = number;
-        }
+        place.locked_until_ms = place.locked_until_ms.max(locked_until_ms);
         place.points += 1;
         place.newest_point = number;
         place.is_outdated = true;
@@ -157,10 +168,8 @@ impl BackupPlaces {
             return;
         }
         let mut shared = KnownPlace::at(EARLIEST_PLACES);
-        shared.oldest_point = u64::MAX;
         for place in self.former.drain(..=excess) {
             shared.points += place.points;
-            shared.oldest_point = shared.oldest_point.min(place.oldest_point);
             shared.newest_point = shared.newest_point.max(place.newest_point);
             shared.locked_until_ms = shared.locked_until_ms.max(place.locked_until_ms);
             shared.master_keys.extend(place.master_keys);
@@ -184,12 +193,10 @@ impl KnownPlace {
         self.location == location.trim_end_matches('/')
     }
 
-    /// Whether a listing of the points at `location` is one of this place.
+    /// Whether a listing of the points at `location` is one of this place. Older points prove nothing, because an
+    /// earlier copy of the place has them too.
     pub(crate) fn is_seen_in(&self, location: &str, listed: &BTreeSet<u64>) -> bool {
-        self.is_at(location)
-            && (self.points == 0
-                || listed.contains(&self.newest_point)
-                || listed.contains(&self.oldest_point))
+        self.is_at(location) && (self.points == 0 || listed.contains(&self.newest_point))
     }
 }
 
@@ -200,7 +207,6 @@ mod tests {
     fn look(places: &mut BackupPlaces, location: &str, numbers: &[u64]) {
         let found = KnownPlace {
             points: numbers.len() as u64,
-            oldest_point: numbers.first().copied().unwrap_or(0),
             newest_point: numbers.last().copied().unwrap_or(0),
             locked_until_ms: numbers.last().copied(),
             ..KnownPlace::at(location)
@@ -224,6 +230,8 @@ mod tests {
             ("/a", &[], &[3, 3]),
             ("/a", &[4], &[3, 3]),
             ("/a", &[2, 3], &[3, 4]),
+            ("/a", &[2], &[3, 4, 3]),
+            ("/a", &[2, 3], &[3, 4]),
         ] {
             look(&mut places, location, numbers);
             assert_eq!(former(&places), expected, "{location} {numbers:?}");
@@ -236,14 +244,17 @@ mod tests {
     #[test]
     fn point_that_its_writer_has_not_entered_counts_once() {
         let mut places = BackupPlaces::default();
-        places.add_last_point("/a", 1);
+        places.add_last_point("/a", 1, Some(7));
+        assert_eq!(places.former[0].locked_until_ms, Some(7));
+        places.assume_destination("/b");
         assert_eq!(former(&places), [1]);
-        places.former.clear();
-        places.add_last_point("/a", 1);
+        places.assume_destination("/a");
+        assert!(places.former.is_empty() && places.present.take().is_some());
+        places.add_last_point("/a", 1, None);
         assert_eq!(places.all().count(), 0);
 
         look(&mut places, "/a", &[]);
-        places.add_last_point("/a/", 2);
+        places.add_last_point("/a/", 2, None);
         let present = places.present.unwrap();
         assert!(present.is_outdated && present.points == 1 && places.former.is_empty());
     }

@@ -192,7 +192,6 @@ mod tests {
     fn place(location: &str, number: u64, key: &str) -> KnownPlace {
         KnownPlace {
             points: 1,
-            oldest_point: number,
             newest_point: number,
             master_keys: [key.to_owned()].into(),
             ..KnownPlace::at(location)

@@ -33,7 +33,9 @@ impl Keeper {
         if !(ends || differs(DESTINATION) || (is_bucket && differs(ENDPOINT))) {
             return Ok(Vec::new());
         }
-        let present = BackupPlaces::load(&self.storage.records()).await?.present;
+        let mut places = BackupPlaces::load(&self.storage.records()).await?;
+        places.assume_destination(&self.backup_text(record, DESTINATION));
+        let present = places.present;
         let mut lines = Vec::new();
         if ends && (present.is_some() || differs(DESTINATION)) {
             lines.push("the objects will no longer be backed up".to_owned());

@@ -122,7 +122,9 @@ impl Keeper {
         if let Some(contents) = inventory.tiers.get(tier) {
             let advice = match contents.further_copies {
                 0 => "",
-                _ => ": `cairn admin backup` shows the retention, and any former place that keeps them",
+                _ => {
+                    ": `cairn admin backup` shows the retention, and any former place that keeps them"
+                }
             };
             return Err(ChangeError::Refused(format!(
                 "tier {tier} cannot be removed, because it holds {}{advice}",

@@ -64,7 +64,8 @@ pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
         metadata = query(manager).await;
     }
     let mut backup = describe(manager, &metadata).await;
-    if let Some(known) = places::read(&manager.meta).await {
+    if let Some(mut known) = places::read(&manager.meta).await {
+        places::assume_destination(&mut known, &metadata);
         let lost = places::check_destination(&known, &metadata);
         backup.findings.extend(lost);
         backup.former_places = known.former;
@@ -327,10 +328,22 @@ pub(crate) async fn prune(admin: &Admin, order: PruneOrder) -> Result<(), Change
     repeat_during_election(admin, || admin.manager.call_backup(&call)).await
 }
 
+/// Stores the place that only the record of the last point names. A leader of an earlier release would overwrite that
+/// record at its next destination.
+pub(super) async fn remember_place(manager: &ClusterManager) -> Result<(), ChangeError> {
+    let records = WorkRecords::new(manager.meta.clone());
+    let known = BackupPlaces::load(&records).await?;
+    if known.present.is_none() && !known.former.is_empty() {
+        known.store(&records).await?;
+    }
+    Ok(())
+}
+
 /// Gives up the points at a former place, unless they are locked. Needs no destination, and touches no place.
 async fn forget_place(manager: &ClusterManager, location: &str) -> Result<(), ChangeError> {
     let records = WorkRecords::new(manager.meta.clone());
     let mut known = BackupPlaces::load(&records).await?;
+    places::assume_destination(&mut known, &query(manager).await);
     let named = known.former.extract_if(.., |place| place.is_at(location));
     let Some(locked_until_ms) = named.map(|place| place.locked_until_ms).max() else {
         let reason = "the backup has no such former place: `cairn admin backup` lists them";

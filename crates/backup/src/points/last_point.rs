@@ -18,6 +18,8 @@ pub(crate) struct LastPoint {
     id: PointId,
     /// Point from which the history of `id` has begun.
     parent: Option<PointId>,
+    /// End of the point's lock, for `BackupPlaces`.
+    locked_until_ms: Option<u64>,
 }
 
 impl LastPoint {
@@ -27,6 +29,7 @@ impl LastPoint {
             location: archive.location(),
             id: archive.id_of(point.number),
             parent: point.lineage.parent,
+            locked_until_ms: point.lock.until_ms,
         })?;
         let records = WorkRecords::new(meta.clone());
         let stored = records.put(LAST_POINT_RECORD, value.into()).await;

@@ -39,7 +39,6 @@ impl Register {
             points.add_to(&mut found, &mut listed);
         }
         found.points = listed.len() as u64;
-        found.oldest_point = listed.first().copied().unwrap_or(0);
         found.newest_point = listed.last().copied().unwrap_or(0);
         self.master_keys.clone_from(&found.master_keys);
         places.enter(found, &listed, site.now_ms());

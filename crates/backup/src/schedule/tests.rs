@@ -69,7 +69,7 @@ async fn point_of_another_history_keeps_its_master_key() {
     assert!(places.former.is_empty());
     let present = places.present.unwrap();
     assert!(present.master_keys.contains(&old.id().to_string()));
-    assert_eq!((present.points, present.oldest_point), (2, 9));
+    assert_eq!(present.points, 2);
     server.stop().await;
 }
 

@@ -7,7 +7,6 @@ use cairn_census::backup_places::{BackupPlaces, KnownPlace};
 use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{MetaClient, WorkRecords};
 use cairn_config::store_wide::Area;
-use cairn_types::storage_class::StorageClass;
 
 use super::views;
 use crate::inspect::metadata::report::MetadataReport;
@@ -42,13 +41,26 @@ pub(crate) fn check(
         return Vec::new();
     }
     let mut findings = Vec::from_iter(check_destination(places, metadata));
-    let mut classes = StorageClass::ALL.into_iter();
-    // Until the first look at a destination, its own points count as those of a former place.
-    let is_looked_at = places.present.is_some() || views::combine(metadata).is_none();
-    if is_looked_at && classes.any(|class| layout.tier_of(class).is_some()) {
-        findings.extend(places.former.iter().map(holding));
-    }
+    findings.extend(check_former(places.clone(), metadata));
     findings
+}
+
+/// Keeps the configured destination from counting as a former place before the first look at it.
+pub fn assume_destination(places: &mut BackupPlaces, metadata: &MetadataReport) {
+    if let Some(full) = views::combine(metadata) {
+        places.assume_destination(&full.location);
+    }
+}
+
+/// Warns of each former place if the store has a tier. One that no class is mapped to may still have objects.
+fn check_former(mut places: BackupPlaces, metadata: &MetadataReport) -> Vec<Finding> {
+    let nodes = metadata.nodes().iter();
+    let mut settings = nodes.filter_map(|node| node.settings.as_ref());
+    if settings.all(|view| view.tiers.is_empty()) {
+        return Vec::new();
+    }
+    assume_destination(&mut places, metadata);
+    places.former.iter().map(holding).collect()
 }
 
 fn lost(place: &KnownPlace) -> Finding {
@@ -80,10 +92,36 @@ fn holding(place: &KnownPlace) -> Finding {
 #[cfg(test)]
 mod tests {
     use cairn_admin_api::status::BackupView;
+    use cairn_settings::SettingsView;
 
     use super::*;
     use crate::inspect::metadata::report::MetaNodeReport;
     use crate::inspect::metadata::report::example::report;
+
+    #[test]
+    fn former_place_is_a_warning_with_any_tier_unless_it_is_the_unseen_destination() {
+        let mut places = BackupPlaces::default();
+        places.former.push(KnownPlace {
+            is_outdated: true,
+            ..KnownPlace::at("/a")
+        });
+        for (tier, location, count) in [(None, "/b", 0), (Some("c"), "/b", 1), (Some("c"), "/a", 0)]
+        {
+            let node = MetaNodeReport {
+                settings: Some(SettingsView {
+                    tiers: Vec::from_iter(tier.map(str::to_owned)),
+                    ..SettingsView::default()
+                }),
+                full_backup: Some(BackupView {
+                    location: location.to_owned(),
+                    ..BackupView::default()
+                }),
+                ..report(1, None)
+            };
+            let findings = check_former(places.clone(), &MetadataReport::new(vec![node]));
+            assert_eq!(findings.len(), count, "{tier:?} {location}");
+        }
+    }
 
     #[test]
     fn lost_destination_is_a_problem_until_it_is_back_or_unwanted() {
