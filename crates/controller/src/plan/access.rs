@@ -7,6 +7,7 @@ use cairn_access_admin::grants::{BucketFolder, Level};
 use cairn_provisioning::managed::{BucketGrant, HeldPrincipal, Login, PrincipalSpec, TokenTrust};
 
 use super::Plan;
+use super::revocation::overlap;
 use crate::resource::access::{Access, Reference};
 use crate::resource::status::{Problem, Reason};
 use crate::resource::{Metadata, Resource};
@@ -40,6 +41,7 @@ impl Plan<'_> {
         for reference in &spec.buckets {
             let level = reference.access.unwrap_or(Level::Read);
             let resolved = self.resolve(namespace, reference);
+            let resolved = resolved.and_then(|grant| self.admit_grant(resource, grant));
             if let Some(key) = reference.resource(namespace) {
                 let current = resolved.as_ref().ok().map(|grant| &grant.bucket);
                 if let Some(name) = current.or_else(|| resource.status.known_buckets.get(&key)) {
@@ -92,6 +94,27 @@ impl Plan<'_> {
         });
         keys.sort();
         keys
+    }
+
+    /// Fails for a grant on a bucket of a suspended namespace, unless the access has that right already.
+    fn admit_grant(
+        &self,
+        resource: &Resource<Access>,
+        grant: BucketGrant,
+    ) -> Result<BucketGrant, Problem> {
+        let names = self.names.principals(&resource.metadata);
+        let principals = names.iter().filter_map(|name| self.principal(name));
+        let mut held = principals.flat_map(|principal| &principal.grants);
+        if !self.inventory.suspended_owners.contains(&grant.owner)
+            || held.any(|other| overlap(&grant, other).as_ref() == Some(&grant))
+        {
+            return Ok(grant);
+        }
+        let message = format!(
+            "the owner of the bucket {} is suspended, and can give no further access",
+            grant.bucket
+        );
+        Err(Problem::new(Reason::BucketNotShared, message))
     }
 
     /// Returns the principal without its grants.

@@ -147,7 +147,7 @@ fn intersection(held: &[BucketGrant], allowed: &[BucketGrant]) -> Vec<BucketGran
 }
 
 /// Returns the rights that both grants give.
-fn overlap(a: &BucketGrant, b: &BucketGrant) -> Option<BucketGrant> {
+pub(super) fn overlap(a: &BucketGrant, b: &BucketGrant) -> Option<BucketGrant> {
     let (outer, inner) = if a.folder.len() <= b.folder.len() {
         (a, b)
     } else {

@@ -406,6 +406,23 @@ fn suspended_namespace_gets_nothing_and_can_still_give_up_rights() {
 }
 
 #[test]
+fn suspended_namespace_keeps_its_guests_and_admits_no_more() {
+    let shares = ["old", "new"].map(|guest| json!({"namespace": guest, "access": "write"}));
+    let mut world = World::new("*", json!({"shareWith": shares}));
+    let access =
+        |level: &str| json!({"buckets": [{"name": "photos", "namespace": "web", "access": level}]});
+    world.apply("old/app", access("read")).unwrap();
+    world.inventory.suspended_owners.push("c.web".to_owned());
+
+    let kept = world.apply("old/app", access("read")).unwrap();
+    assert_eq!((kept.problem, kept.principal.grants.len()), (None, 1));
+    let added = world.apply("new/app", access("read"));
+    assert_eq!(added.err(), Some(Reason::BucketNotShared));
+    let raised = world.apply("old/app", access("write")).unwrap();
+    assert!(raised.problem.is_some() && raised.principal.grants.is_empty());
+}
+
+#[test]
 fn namespace_that_is_no_longer_served_loses_all_buckets_and_keeps_its_key() {
     let mut world = World::new("web", json!({}));
     world.apply("web/app", photos("write")).unwrap();
