@@ -12,9 +12,10 @@ use cairn_access_admin::AccessAdmin;
 use cairn_admin_api::ChangeError;
 use cairn_runtime::timer_now;
 
-use crate::apply::losses::losses;
+use crate::apply::check;
+use crate::apply::losses::{Review, review};
 use crate::apply::preview::COUNT_TIMEOUT;
-use crate::apply::{apply, check};
+use crate::declaration::Declaration;
 use crate::file::Plan;
 
 pub use provisioner::{Provisioner, ProvisionerGuard};
@@ -33,15 +34,22 @@ pub struct StepError {
     pub cause: ChangeError,
 }
 
-/// Entry that a server has left out, because it would destroy data or lower a protection.
+/// Changes that a server has left out, because they would destroy data or lower a protection.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "{subject} stays as it is, because its entry needs consent: {losses}. Correct the file, or apply it once with \
-     `cairn admin provision FILE --yes`"
-)]
-struct MissingConsent {
-    subject: String,
-    losses: String,
+#[error("changes that need consent (cairn admin provision --yes) were left out: {}", .0.join("; "))]
+struct MissingConsent(Vec<String>);
+
+impl MissingConsent {
+    fn add(&mut self, entry: &Declaration, review: &Review) {
+        let subject = entry.subject();
+        let losses = review.losses.iter();
+        self.0
+            .extend(losses.map(|loss| format!("{subject}: {loss}")));
+    }
+
+    fn into_result(self) -> Result<(), Self> {
+        if self.0.is_empty() { Ok(()) } else { Err(self) }
+    }
 }
 
 impl StepError {
@@ -71,38 +79,49 @@ async fn check_plan(plan: &Plan, admin: &AccessAdmin, attempts: u32) -> Result<(
 }
 
 /// Applies the entries in order, and waits until they hold on every gateway. A server cannot consent to a loss, so it
-/// leaves out each entry that would cause one or needs such an entry, and returns the first of these as the inner error.
+/// leaves out each change that would cause one or needs such a change, and returns the losses as the inner error.
 async fn apply_plan(
     plan: &Plan,
     admin: &AccessAdmin,
     attempts: u32,
 ) -> Result<Result<(), MissingConsent>, StepError> {
     let mut needs_barrier = false;
-    let mut consent = Ok(());
+    let mut missing = MissingConsent(Vec::new());
+    let mut lacks_owner = false;
     for entry in &plan.declarations {
         let failed = |cause| StepError::new(format!("provision {}", entry.subject()), cause);
-        let found = retry(attempts, || {
-            losses(admin, entry, timer_now() + COUNT_TIMEOUT)
+        let reviewed = retry(attempts, || {
+            review(admin, entry, timer_now() + COUNT_TIMEOUT)
         })
         .await;
-        let found = found.map_err(failed)?;
-        if !found.is_empty() {
-            consent = consent.and(Err(MissingConsent {
-                subject: entry.subject(),
-                losses: found.join("; "),
-            }));
-            continue;
-        }
-        match retry(attempts, || apply(admin, entry)).await {
+        let reviewed = reviewed.map_err(failed)?;
+        missing.add(entry, &reviewed);
+        lacks_owner |= reviewed.is_left_out();
+        match retry(attempts, || reviewed.apply_rest(admin)).await {
             // The plan was checked as a whole, so this entry needs a user that was left out.
-            Err(ChangeError::NoSuch(_) | ChangeError::Refused(_)) if consent.is_err() => {}
-            done => needs_barrier |= done.map_err(failed)?.needs_barrier(),
+            Err(ChangeError::NoSuch(_) | ChangeError::Refused(_)) if lacks_owner => {}
+            done => needs_barrier |= done.map_err(failed)?,
         }
     }
     if needs_barrier {
         admin.users.barrier().await;
     }
-    Ok(consent)
+    Ok(missing.into_result())
+}
+
+/// Returns the losses that a plan would still cause, as the inner error. Changes nothing.
+async fn review_plan(
+    plan: &Plan,
+    admin: &AccessAdmin,
+) -> Result<Result<(), MissingConsent>, ChangeError> {
+    let mut missing = MissingConsent(Vec::new());
+    for entry in &plan.declarations {
+        missing.add(
+            entry,
+            &review(admin, entry, timer_now() + COUNT_TIMEOUT).await?,
+        );
+    }
+    Ok(missing.into_result())
 }
 
 /// Repeats a step while the metadata nodes are unavailable, at most `attempts` times in total.

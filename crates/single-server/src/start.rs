@@ -195,16 +195,23 @@ fn handle_hangups(setup: &Setup) -> io::Result<Option<Signal>> {
     is_needed.then(|| signal(SignalKind::hangup())).transpose()
 }
 
-/// Applies the provisioning again after each SIGHUP. Returns only if SIGHUP is not handled.
+/// Applies the provisioning again after each SIGHUP, and keeps its fault in the status. Returns only if SIGHUP is not handled.
 async fn reload_on_hangups(
     mut hangups: Option<Signal>,
     setup: &Setup,
     admin: &Admin,
 ) -> Result<()> {
-    while let Some(hangups) = &mut hangups
-        && hangups.recv().await.is_some()
-    {
-        setup.provisioner.reload(&admin.access).await;
+    let provisioner = &setup.provisioner;
+    let checks = admin.monitor.self_checks();
+    while let Some(hangups) = &mut hangups {
+        checks.set_provisioning_fault(provisioner.fault());
+        tokio::select! {
+            hangup = hangups.recv() => match hangup {
+                Some(()) => provisioner.reload(&admin.access).await,
+                None => break,
+            },
+            () = provisioner.wait_for_consent(&admin.access) => {}
+        }
     }
     Ok(())
 }

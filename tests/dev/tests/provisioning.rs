@@ -410,11 +410,12 @@ fn sighup_applies_a_valid_file_and_ignores_an_invalid_one() {
 #[test]
 fn lower_protection_of_a_bucket_with_objects_needs_consent() {
     let (_scratch, options) = one_disk();
-    let denial = "{Statement: {Effect: Deny, Principal: '*', Action: 's3:DeleteObject', \
-                  Resource: 'arn:aws:s3:::site/*'}}";
+    let denial = "{Statement: [{Effect: Deny, Principal: '*', Action: 's3:DeleteObject', \
+                  Resource: 'arn:aws:s3:::site/*'}, {Effect: Allow, Principal: '*', \
+                  Action: 's3:GetObject', Resource: 'arn:aws:s3:::site/*'}]}";
     let file = format!(
         "buckets: [{{name: site, versioning: true, policy: {denial}}},\n  \
-         {{name: vault, lock: {{mode: compliance, days: 2}}}}]"
+         {{name: vault, policy: public, lock: {{mode: compliance, days: 2}}}}]"
     );
     let store = Store::start(&provisioned(options.clone(), &file));
     for bucket in ["site", "vault"] {
@@ -426,6 +427,7 @@ fn lower_protection_of_a_bucket_with_objects_needs_consent() {
         ("site, policy: none", 1),
         ("site, policy: download", 2),
         ("site, expiry: [{days: 30}], tags: {a: b}", 0),
+        ("vault, policy: download", 0),
         ("vault, lock: true", 1),
         ("vault, lock: {mode: compliance, days: 1}", 1),
         ("vault, lock: {mode: governance, years: 1}", 1),
@@ -441,9 +443,17 @@ fn lower_protection_of_a_bucket_with_objects_needs_consent() {
         assert_eq!(losses.map_or(0, Vec::len), count, "{entry}: {previews}");
     }
 
-    let file = "buckets: [{name: site, versioning: false}, other]";
+    let file = "buckets: [{name: site, versioning: false, policy: none}, {name: vault, lock: true}, other]";
     write(&options, "store.yaml", file);
-    store.reload("bucket site stays as it is");
+    store.reload("bucket vault: new objects get a weaker");
+    let is_closed = || exchange(options.s3, Request::new("GET", "/site/a")).status == 403;
+    assert!(wait::until(STEP_TIMEOUT, is_closed));
+    assert_contains(&store.setting("site", "policy").1, &["Deny"]);
+    let is_reported = || {
+        let status = store.server.admin(&["status", "--json"]).stdout;
+        status.contains("provisioning-incomplete")
+    };
+    assert!(wait::until(STEP_TIMEOUT, is_reported));
     assert_contains(&store.setting("site", "versioning").1, &["Enabled"]);
     assert_eq!(store.setting("other", "versioning").0, 200);
 }

@@ -260,7 +260,8 @@ fn with_member(object: Value, name: &str, value: Value) -> Value {
     members.into()
 }
 
-fn statements(policy: &Value) -> &[Value] {
+/// Returns the statements of a policy, which may have a single one in place of a list.
+pub fn statements(policy: &Value) -> &[Value] {
     match policy.get("Statement") {
         None | Some(Value::Null) => &[],
         Some(Value::Array(statements)) => statements,

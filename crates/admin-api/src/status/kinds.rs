@@ -47,6 +47,7 @@ const LOCKED_BACKUP: Page = (
 const MASTER_KEY: Page = ("The master key", "operate/master-key.md");
 const ONE_SERVER: Page = ("A single server", "operate/one-server.md");
 const POLICIES: Page = ("Policies", "use/policies.md");
+const PROVISIONING: Page = ("Provisioning", "reference/provisioning.md");
 const REPLICATION: Page = ("Replication", "use/replication.md");
 const SECURITY: Page = ("Security", "reference/security.md");
 const SETTINGS: Page = ("Settings", "reference/settings.md");
@@ -500,6 +501,12 @@ kinds! {
         cure: "Run the `chmod` command in the message. Replace the key if somebody may have copied it.",
         page: SECURITY,
     }
+    ProvisioningIncomplete = "provisioning-incomplete", Warning, "Provisioning file not fully applied" {
+        meaning: "A server's provisioning file has changes that need consent, or cannot be applied.",
+        consequence: "Users, keys or buckets differ from the file.",
+        cure: "Correct the file, or review and confirm its changes with `cairn admin provision FILE`.",
+        page: PROVISIONING,
+    }
     DenyIneffective = "deny-ineffective", Warning, "Deny without effect" {
         meaning: "A `Deny` in a stored policy can never match, for example because an action is misspelt.",
         consequence: "Requests that the policy is meant to deny succeed if anything allows them.",
@@ -533,7 +540,7 @@ kinds! {
     TierKeepsSpace = "tier-keeps-space", Warning, "Cold tier frees no space" {
         meaning: "The bucket of a cold tier has versioning, and keeps the versions that Cairn deletes.",
         consequence: "Deleted objects keep their space in the tier, and may be billed.",
-        cure: "Let the tier's key list and delete versions, or read a lifecycle rule that expires them.",
+        cure: "Give the bucket a lifecycle rule that expires all noncurrent versions, and let the tier's key read it.",
         page: STORAGE_CLASSES,
     }
     ConsumerFailing = "consumer-failing", Warning, "Delivery failing" {

@@ -96,7 +96,7 @@ fn kinds_of_findings_have_their_released_words() {
          uploads-abandoned, root-keys-differ, upgrade-waiting, disk-read-only, under-replicated-versions, \
          unreadable-versions, census-outdated, clock-stepped, clock-catching-up, import-held, disks-shared, \
          disk-slow, repair-stuck, repair-paused, collector-off, quiet, census-missing, master-key-lost, \
-         master-key-copy, key-file-readable, deny-ineffective, vault-token-expiring, encryption-differs, \
+         master-key-copy, key-file-readable, provisioning-incomplete, deny-ineffective, vault-token-expiring, encryption-differs, \
          tier-missing, tier-failing, tier-keeps-space, \
          consumer-failing, consumer-lagging, consumer-missed-changes, replication-refused, \
          alerts-failing, alerts-misconfigured",

@@ -18,8 +18,8 @@ use crate::conflict::{Conflict, ProvisionError};
 use crate::declaration::bucket::BucketSpec;
 use crate::declaration::bucket::validate::{DesiredBucket, DesiredPolicy, bucket_name};
 
-/// Function that replaces or drops a change, given the settings to which the change applies.
-type Adjustment = fn(SettingChange, &BucketSettings) -> Result<Option<SettingChange>, Conflict>;
+/// Function that replaces or drops a change, given the bucket to which the change applies.
+type Adjustment = fn(SettingChange, &BucketWithSettings) -> Result<Option<SettingChange>, Conflict>;
 
 /// Result of provisioning a bucket, in the format of `cairn admin provision --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,7 +76,7 @@ pub(crate) async fn apply_adjusted(
         };
         let mut changes = Vec::new();
         for change in needed {
-            changes.extend(adjust(change, &current.settings)?);
+            changes.extend(adjust(change, &current)?);
         }
         if buckets.store(&current, &changes).await? {
             return Ok(match (is_created, changes.is_empty()) {

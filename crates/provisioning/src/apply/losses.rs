@@ -1,7 +1,11 @@
 //! Changes of an entry that destroy data or lower a protection, and so need an operator's consent.
 //!
-//! An empty bucket has nothing to lose. An entry with `absent` needs no consent, because it deletes no object, and
-//! nothing may stand in the way of a revocation.
+//! Nothing may stand in the way of a revocation. So an entry with `absent`, which deletes no object, needs no consent,
+//! and the other changes of an entry can be applied without its losses. An empty bucket has nothing to lose.
+
+mod policy;
+
+use std::borrow::Cow;
 
 use cairn_access_admin::AccessAdmin;
 use cairn_access_admin::buckets::BucketAdmin;
@@ -10,40 +14,74 @@ use cairn_access_admin::users::{NewKey, Subject, UserSpec};
 use cairn_admin_api::ChangeError;
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_types::lock::{BucketLock, RetentionMode};
-use cairn_types::settings::{BucketPolicy, BucketSettings, DocumentKind, SettingChange};
+use cairn_types::settings::{BucketSettings, DocumentKind, SettingChange};
 use cairn_types::time::Timestamp;
 use cairn_types::version::Versioning;
 use futures::future::BoxFuture;
-use serde_json::Value;
 use tokio::time::Instant;
 
-use super::bucket::needed_changes;
+use super::apply;
+use super::bucket::{apply_adjusted, needed_changes};
+use super::principals::Principals;
 use crate::conflict::ProvisionError;
 use crate::declaration::Declaration;
-use crate::declaration::bucket::validate::DesiredPolicy;
 use crate::declaration::bucket::{BucketSpec, ExpiryRule};
 
-/// Describes each loss that applying an entry would cause. Objects that are due are counted until `deadline`, and an
+/// Entry, divided into the changes that need consent and the others.
+pub(crate) struct Review {
+    /// One line for each change that needs consent.
+    pub(crate) losses: Vec<String>,
+    /// Entry without these changes, except those of a bucket's policy; `None` if nothing is left.
+    rest: Option<Declaration>,
+}
+
+/// Finds each loss that applying an entry would cause. Objects that are due are counted until `deadline`, and an
 /// unfinished count is a loss.
-pub(crate) fn losses<'a>(
+pub(crate) fn review<'a>(
     admin: &'a AccessAdmin,
     entry: &'a Declaration,
     deadline: Instant,
-) -> BoxFuture<'a, Result<Vec<String>, ChangeError>> {
+) -> BoxFuture<'a, Result<Review, ChangeError>> {
     Box::pin(async move {
-        match entry {
-            Declaration::Bucket(spec) => Ok(of_bucket(&admin.buckets, spec, deadline).await?),
-            Declaration::Key(new) => of_key(admin, new).await,
-            Declaration::User(spec) => of_user(admin, Subject::User, spec).await,
-            Declaration::Account(spec) => of_user(admin, Subject::Account, spec).await,
+        let mut rest = entry.clone();
+        let losses = match &mut rest {
+            Declaration::Bucket(spec) => take_from_bucket(&admin.buckets, spec, deadline).await?,
+            Declaration::Key(new) => take_from_key(admin, new).await?,
+            Declaration::User(spec) => of_user(admin, Subject::User, spec).await?,
+            Declaration::Account(spec) => of_user(admin, Subject::Account, spec).await?,
             Declaration::AbsentBucket(_)
             | Declaration::AbsentUser(_)
             | Declaration::AbsentAccount(_)
             | Declaration::AbsentKey(..)
             | Declaration::AbsentGrant(_)
-            | Declaration::Grant(_) => Ok(Vec::new()),
-        }
+            | Declaration::Grant(_) => Vec::new(),
+        };
+        let is_owner = matches!(rest, Declaration::User(_) | Declaration::Account(_));
+        Ok(Review {
+            rest: (losses.is_empty() || !is_owner).then_some(rest),
+            losses,
+        })
     })
+}
+
+impl Review {
+    /// Whether the whole entry needs consent, as the creation of an owner can.
+    pub(crate) const fn is_left_out(&self) -> bool {
+        self.rest.is_none()
+    }
+
+    /// Applies all that needs no consent. Returns whether the change holds on all gateways only after the barrier.
+    pub(crate) async fn apply_rest(&self, admin: &AccessAdmin) -> Result<bool, ChangeError> {
+        match &self.rest {
+            None => Ok(false),
+            Some(Declaration::Bucket(spec)) if !self.losses.is_empty() => {
+                let principals = Principals::new(&admin.users.directory().await?);
+                apply_adjusted(&admin.buckets, spec, &principals, policy::without_losses).await?;
+                Ok(false)
+            }
+            Some(entry) => Ok(apply(admin, entry).await?.needs_barrier()),
+        }
+    }
 }
 
 /// Describes what a new user or account would inherit from a deleted one with its id.
@@ -58,12 +96,10 @@ async fn of_user(
     Ok(Vec::from_iter(users.inheritance(&directory, &id).await))
 }
 
-async fn of_key(admin: &AccessAdmin, new: &NewKey) -> Result<Vec<String>, ChangeError> {
-    if admin
-        .users
-        .service()
-        .is_expired(Some(&new.terms.to_stored()))
-    {
+/// Describes the limits that a key would lose, and puts them back into its entry.
+async fn take_from_key(admin: &AccessAdmin, new: &mut NewKey) -> Result<Vec<String>, ChangeError> {
+    let service = admin.users.service();
+    if service.is_expired(Some(&new.terms.to_stored())) {
         return Ok(Vec::new());
     }
     let directory = admin.users.directory().await?;
@@ -73,17 +109,20 @@ async fn of_key(admin: &AccessAdmin, new: &NewKey) -> Result<Vec<String>, Change
     if let Some(terms) = stored.and_then(|(user, _)| user.key_terms.get(key)) {
         if terms.expires_ms.is_some() && new.terms.expires_ms.is_none() {
             losses.push(format!("access key {key} no longer expires"));
+            new.terms.expires_ms = terms.expires_ms;
         }
         if terms.policy.is_some() && new.terms.policy.is_none() {
             losses.push(format!("no policy limits access key {key} any longer"));
+            new.terms.policy = terms.effective_policy().map(Cow::into_owned);
         }
     }
     Ok(losses)
 }
 
-async fn of_bucket(
+/// Describes the losses of a bucket, and takes all but those of the policy out of its entry.
+async fn take_from_bucket(
     buckets: &BucketAdmin,
-    spec: &BucketSpec,
+    spec: &mut BucketSpec,
     deadline: Instant,
 ) -> Result<Vec<String>, ProvisionError> {
     let desired = spec.validate(buckets.options().dialect)?;
@@ -95,8 +134,6 @@ async fn of_bucket(
         return Ok(Vec::new());
     }
     let settings = &current.settings;
-    let is_public =
-        matches!(&desired.policy, Some(DesiredPolicy::Some { parsed, .. }) if parsed.is_public());
     let mut losses = Vec::new();
     for change in changes {
         match change {
@@ -104,25 +141,25 @@ async fn of_bucket(
                 if settings.versioning == Some(Versioning::Enabled) =>
             {
                 losses.push("new writes and deletions keep no earlier version".to_owned());
+                spec.versioning = None;
             }
             SettingChange::Lock(lock) if is_weaker(lock, settings) => {
                 losses.push("new objects get a weaker default retention".to_owned());
+                spec.lock = None;
             }
-            SettingChange::Policy(policy) => {
-                if is_public {
-                    losses.push("the new policy opens the bucket to everybody".to_owned());
-                }
-                if drops_denial(settings.policy.as_ref(), policy.as_ref()) {
-                    losses.push("a Deny of the present policy is removed or changed".to_owned());
-                }
-            }
+            SettingChange::Policy(new) => losses.extend(policy::losses(new.as_ref(), &current)),
             SettingChange::Document {
                 kind: DocumentKind::Lifecycle,
                 ..
             } => {
-                for rule in spec.expiry.iter().flatten() {
-                    losses.extend(of_rule(buckets, rule, &current, deadline).await);
+                let mut harmless = Vec::new();
+                for rule in spec.expiry.take().unwrap_or_default() {
+                    match of_rule(buckets, &rule, &current, deadline).await {
+                        Some(loss) => losses.push(loss),
+                        None => harmless.push(rule),
+                    }
                 }
+                spec.expiry = Some(harmless);
             }
             _ => {}
         }
@@ -154,24 +191,4 @@ fn is_weaker(lock: BucketLock, settings: &BucketSettings) -> bool {
         new.period.after(start) < present.period.after(start)
             || (present.mode, new.mode) == (RetentionMode::Compliance, RetentionMode::Governance)
     })
-}
-
-fn drops_denial(present: Option<&BucketPolicy>, new: Option<&BucketPolicy>) -> bool {
-    let kept = denials(new);
-    denials(present).iter().any(|denial| !kept.contains(denial))
-}
-
-fn denials(policy: Option<&BucketPolicy>) -> Vec<Value> {
-    let document: Option<Value> =
-        policy.and_then(|policy| serde_json::from_slice(policy.text.text()).ok());
-    let mut statements = match document.as_ref().and_then(|json| json.get("Statement")) {
-        Some(Value::Array(statements)) => statements.clone(),
-        single => Vec::from_iter(single.cloned()),
-    };
-    statements.retain(|statement| {
-        statement
-            .get("Effect")
-            .is_some_and(|effect| effect == "Deny")
-    });
-    statements
 }

@@ -17,7 +17,7 @@ use cairn_types::settings::Quota;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-use super::losses::losses;
+use super::losses::review;
 use super::user::desired_account;
 use crate::conflict::ProvisionError;
 use crate::declaration::Declaration;
@@ -79,7 +79,7 @@ pub(crate) fn preview<'a>(
         let deadline = timer_now() + COUNT_TIMEOUT;
         let mut previews = Vec::new();
         for entry in entries {
-            let losses = losses(admin, entry, deadline).await?;
+            let losses = review(admin, entry, deadline).await?.losses;
             let (effect, changes) = match entry {
                 Declaration::AbsentBucket(name) => {
                     let name = bucket_name(name).map_err(ProvisionError::from)?;

@@ -1,18 +1,20 @@
 //! Limits and denials that the administrator has put on a manager's bucket. No change of the manager removes them.
 
 use cairn_access_admin::buckets::public::with_denials_of;
+use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_types::settings::{BucketPolicy, BucketSettings, Document, Quota, SettingChange};
 use serde_json::Value;
 
 use crate::conflict::Conflict;
 
-/// Returns a change with the restrictions of `current`; `None` if nothing else differs.
+/// Returns a change with the restrictions of `bucket`; `None` if nothing else differs.
 ///
 /// A manager decides only about the bytes and objects of a quota, and about the statements of a policy that allow.
 pub(super) fn keep(
     change: SettingChange,
-    current: &BucketSettings,
+    bucket: &BucketWithSettings,
 ) -> Result<Option<SettingChange>, Conflict> {
+    let current = &bucket.settings;
     match change {
         SettingChange::Quota(required) => {
             let quota = Quota {

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Result;
 use cairn_access_admin::AccessAdmin;
@@ -11,13 +12,16 @@ use cairn_s3::dialect::Dialect;
 use futures::future::BoxFuture;
 use tokio::sync::{Mutex, MutexGuard};
 
-use super::{MissingConsent, StepError, apply_plan, check_plan, log_warnings, retry};
+use super::{MissingConsent, StepError, apply_plan, check_plan, log_warnings, retry, review_plan};
 use crate::document::FileError;
 use crate::file::Plan;
 
 /// Maximum number of attempts for each step of a reload or a reset. A reload or a reset must give up at some
 /// point, because it blocks the next one.
 const ATTEMPTS_WHILE_RUNNING: u32 = 5;
+
+/// Interval at which a file with changes that need consent is compared with the store again.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Applies the provisioning files and the default buckets of `cairn serve` and `cairn dev`. Clones share their state.
 #[derive(Clone)]
@@ -26,6 +30,17 @@ pub struct Provisioner {
     /// Contents of the files when they were last valid. The lock is held during a whole start, reload or
     /// reset, so that their steps never interleave.
     plan: Arc<Mutex<Plan>>,
+    /// Result of the last start or reload.
+    fault: Arc<cairn_runtime::Mutex<Option<Fault>>>,
+}
+
+/// Reason why the store does not match the files after a start or a reload.
+#[derive(Clone)]
+struct Fault {
+    /// One line with the cause.
+    cause: String,
+    /// Whether an operator can end the fault without a reload, by applying the files with consent.
+    lacks_consent: bool,
 }
 
 struct Sources {
@@ -57,6 +72,7 @@ impl Provisioner {
         Ok(Self {
             plan: Arc::new(Mutex::new(sources.read()?)),
             sources: Arc::new(sources),
+            fault: Arc::default(),
         })
     }
 
@@ -65,8 +81,8 @@ impl Provisioner {
         !self.sources.files.is_empty()
     }
 
-    /// Applies the files when the server starts. Waits indefinitely for the metadata nodes. An entry that needs consent
-    /// is only logged, because an operator can consent only to a running server.
+    /// Applies the files when the server starts. Waits indefinitely for the metadata nodes. A change that needs consent
+    /// is a fault and no error, because an operator can consent only to a running server.
     ///
     /// # Errors
     /// When an entry conflicts with the existing users or buckets.
@@ -75,7 +91,8 @@ impl Provisioner {
             let plan = self.plan.lock().await;
             log_warnings(&plan);
             check_plan(&plan, admin, u32::MAX).await?;
-            log_missing_consent(apply_plan(&plan, admin, u32::MAX).await?);
+            let fault = log_missing_consent(apply_plan(&plan, admin, u32::MAX).await?);
+            *self.fault.lock() = fault;
             Ok(())
         })
     }
@@ -97,17 +114,44 @@ impl Provisioner {
                 Err(error) => {
                     let error = format!("{error:#}");
                     tracing::error!(%error, "failed to reload the provisioning files; nothing was changed");
+                    *self.fault.lock() = Some(Fault::failure(error));
                     return;
                 }
             }
-            match apply_plan(&plan, admin, ATTEMPTS_WHILE_RUNNING).await {
+            let fault = match apply_plan(&plan, admin, ATTEMPTS_WHILE_RUNNING).await {
                 Ok(missing @ Err(_)) => log_missing_consent(missing),
-                Ok(Ok(())) => tracing::info!(
-                    files = self.sources.files.len(),
-                    "reloaded the provisioning files"
-                ),
+                Ok(Ok(())) => {
+                    let files = self.sources.files.len();
+                    tracing::info!(files, "reloaded the provisioning files");
+                    None
+                }
                 Err(error) => {
                     tracing::error!(%error, "failed to apply all entries of the provisioning files");
+                    Some(Fault::failure(error.to_string()))
+                }
+            };
+            *self.fault.lock() = fault;
+        })
+    }
+
+    /// Returns the reason why the store does not match the files since the last start or reload.
+    pub fn fault(&self) -> Option<String> {
+        self.fault.lock().clone().map(|fault| fault.cause)
+    }
+
+    /// Waits until an operator's consent has ended the fault; for ever if there is none that consent could end. Cancel safe.
+    pub fn wait_for_consent<'a>(&'a self, admin: &'a AccessAdmin) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let fault = self.fault.lock().clone();
+            if !fault.is_some_and(|fault| fault.lacks_consent) {
+                return std::future::pending().await;
+            }
+            loop {
+                tokio::time::sleep(REVIEW_INTERVAL).await;
+                let plan = self.plan.lock().await;
+                if matches!(review_plan(&plan, admin).await, Ok(Ok(()))) {
+                    *self.fault.lock() = None;
+                    return;
                 }
             }
         })
@@ -149,8 +193,20 @@ impl Sources {
     }
 }
 
-fn log_missing_consent(consent: Result<(), MissingConsent>) {
-    if let Err(error) = consent {
-        tracing::error!(%error, "failed to apply all entries of the provisioning files");
+impl Fault {
+    const fn failure(cause: String) -> Self {
+        Self {
+            cause,
+            lacks_consent: false,
+        }
     }
+}
+
+fn log_missing_consent(consent: Result<(), MissingConsent>) -> Option<Fault> {
+    let error = consent.err()?;
+    tracing::error!(%error, "failed to apply all entries of the provisioning files");
+    Some(Fault {
+        cause: error.to_string(),
+        lacks_consent: true,
+    })
 }

@@ -43,7 +43,7 @@ async fn reset_applies_the_last_valid_content() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn server_starts_and_leaves_out_only_the_entry_that_needs_consent() {
+async fn server_starts_and_leaves_out_only_the_change_that_needs_consent() {
     let cluster = TestCluster::start().await;
     let file = |terms: &str, bucket: &str| {
         format!(
@@ -52,15 +52,26 @@ async fn server_starts_and_leaves_out_only_the_entry_that_needs_consent() {
              buckets: [{bucket}]"
         )
     };
-    for text in [file(", expires: 2999-01-01", "first"), file("", "second")] {
-        let provisioner = provisioner(&cluster, &text);
-        provisioner.apply(&cluster.admin).await.unwrap();
-    }
+    let limited = provisioner(&cluster, &file(", expires: 2999-01-01", "first"));
+    limited.apply(&cluster.admin).await.unwrap();
+    let text = file("", "second").replace("second-secret", "rotated-secret");
+    let rotated = provisioner(&cluster, &text);
+    rotated.apply(&cluster.admin).await.unwrap();
 
     assert_eq!(cluster.bucket_names().await, ["first", "second"]);
     let directory = cluster.admin.users.directory().await.unwrap();
-    let (user, _) = directory.key("JOB1").unwrap();
+    let (user, key) = directory.key("JOB1").unwrap();
     assert!(user.key_terms["JOB1"].expires_ms.is_some());
+    let service = cluster.admin.users.service();
+    let secret = service.secret(user, key).await.unwrap();
+    assert_eq!(secret.expose(), "rotated-secret");
+    assert!(rotated.fault().unwrap().contains("JOB1 no longer expires"));
+
+    for entry in &cluster.plan(&text).declarations {
+        crate::apply::apply(&cluster.admin, entry).await.unwrap();
+    }
+    rotated.wait_for_consent(&cluster.admin).await;
+    assert_eq!(rotated.fault(), None);
 }
 
 #[tokio::test(start_paused = true)]

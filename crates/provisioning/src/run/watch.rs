@@ -39,6 +39,8 @@ pub struct WatchedFile {
     admin: AccessAdmin,
     clock: SharedClock,
     failed: Gauge,
+    /// Receiver of the error of each application, or of `None` after a success.
+    report: Box<dyn Fn(Option<String>) + Send + Sync>,
 }
 
 /// Last application of the file.
@@ -51,13 +53,14 @@ struct Application {
 }
 
 impl WatchedFile {
-    /// Starts applying `cluster.provision_file`, if it is set.
+    /// Starts applying `cluster.provision_file`, if it is set. `report` gets the error of each application, or `None`.
     pub fn start(
         config: &Config,
         admin: AccessAdmin,
         clock: SharedClock,
         metrics: &Metrics,
         tasks: &Tasks,
+        report: impl Fn(Option<String>) + Send + Sync + 'static,
     ) {
         if config.cluster.provision_file.as_os_str().is_empty() {
             return;
@@ -68,6 +71,7 @@ impl WatchedFile {
             admin,
             clock,
             failed: metrics.gauge("cairn_provisioning_failed", &[]),
+            report: Box::new(report),
         };
         tasks.spawn_essential("provision", file.run());
     }
@@ -98,6 +102,7 @@ impl WatchedFile {
                 .inspect_err(|error| run.fail(error.as_ref()));
             let error = applied.err().map(|error| format!("{error:#}"));
             self.failed.set(i64::from(error.is_some()));
+            (self.report)(error.clone());
             let is_repeated =
                 last.is_some_and(|last| last.content == content && last.error == error);
             let file = self.path.display();

@@ -187,12 +187,14 @@ async fn open(
     };
     let gateway = parts.start(vec![s3_address], federation, None, consumers);
     let clock = context.clock.clone();
+    let checks = process.checks.clone();
     WatchedFile::start(
         &process.config,
         admin.access,
         clock,
         &context.metrics,
         tasks,
+        move |fault| checks.set_provisioning_fault(fault),
     );
     await_restore(process, &clients).await;
     Ok((gateway, readiness(process, clients, identities)))

@@ -278,10 +278,9 @@ impl Inspector {
             self.meta.clock().now(),
         ));
         let capacity_bytes = status.disks.iter().map(|disk| disk.capacity_bytes).sum();
-        findings.extend(
-            self.self_checks
-                .check_key_files(list.map(|_| own.name.as_str())),
-        );
+        let process = list.map(|_| own.name.as_str());
+        findings.extend(self.self_checks.check_key_files(process));
+        findings.extend(self.self_checks.check_provisioning(process));
         let abandoned = self.self_checks.abandoned_uploads();
         let meta_nodes = self.reports_of(list, Role::Meta);
         findings.extend(buckets::uploads::check(

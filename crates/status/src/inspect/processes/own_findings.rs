@@ -7,9 +7,10 @@ use cairn_cluster_client::reports::{OwnFindings, ProcessList, ReportedFinding, R
 use cairn_types::word::Word;
 
 /// Kinds of these findings. A process has at most one finding of each kind.
-pub(crate) const KINDS: [FindingKind; 5] = [
+pub(crate) const KINDS: [FindingKind; 6] = [
     FindingKind::KeyFileReadable,
     FindingKind::MasterKey,
+    FindingKind::ProvisioningIncomplete,
     FindingKind::RootKeysDiffer,
     FindingKind::VaultTokenExpiring,
     FindingKind::VaultTokenRejected,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use cairn_admin_api::printable::quote;
+use cairn_admin_api::printable::{foreign, quote};
 use cairn_admin_api::status::{Finding, FindingKind};
 use cairn_cluster_client::reports::{OwnFindings, ProcessReport, ReportedCertificate};
 use cairn_runtime::Mutex;
@@ -27,6 +27,7 @@ struct CheckResults {
     obstacles: BTreeMap<&'static str, String>,
     unloaded_edit: String,
     settings_fault: String,
+    provisioning_fault: Option<String>,
     certificates: BTreeMap<String, ReportedCertificate>,
     website_certificate: Option<ReportedCertificate>,
     abandoned_uploads: AbandonedUploads,
@@ -57,6 +58,12 @@ impl SelfChecks {
     /// The text is cut after 400 bytes.
     pub fn set_settings_fault(&self, fault: Option<String>) {
         self.0.lock().settings_fault = cut_to_fit(fault.unwrap_or_default());
+    }
+
+    /// Records why the store does not match this process's provisioning file, or that it does. The text is cut after
+    /// 400 bytes.
+    pub fn set_provisioning_fault(&self, fault: Option<String>) {
+        self.0.lock().provisioning_fault = fault.map(cut_to_fit);
     }
 
     /// Records a certificate in use, in place of the previous one of its setting.
@@ -119,6 +126,16 @@ impl SelfChecks {
         let command = format!("chmod o= {}", words.join(" "));
         let finding = FindingKind::KeyFileReadable.about(process.unwrap_or_default(), cause);
         (!files.is_empty()).then(|| finding.cure_with("take that right away", command))
+    }
+
+    /// Warns of a provisioning file that is not in effect. `process` is as for `check_key_files`.
+    pub(crate) fn check_provisioning(&self, process: Option<&str>) -> Option<Finding> {
+        let fault = foreign(self.0.lock().provisioning_fault.clone()?);
+        let cause = format!("the store does not match the provisioning file ({fault})");
+        let finding = FindingKind::ProvisioningIncomplete.about(process.unwrap_or_default(), cause);
+        Some(finding.cure(
+            "correct the file, or review and confirm its changes with `cairn admin provision FILE`",
+        ))
     }
 
     pub(crate) fn abandoned_uploads(&self) -> AbandonedUploads {

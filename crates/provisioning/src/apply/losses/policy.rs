@@ -1,0 +1,154 @@
+//! Losses of a new bucket policy: public grants that the present policy lacks, and denials that the new one lacks.
+
+use cairn_access_admin::buckets::public::{is_public, statements};
+use cairn_cluster_client::settings::BucketWithSettings;
+use cairn_types::settings::{BucketPolicy, Document, SettingChange};
+use serde_json::{Value, json};
+
+use crate::conflict::Conflict;
+
+/// Elements of a statement that select more the more they list.
+const LISTS: [&str; 3] = ["Principal", "Action", "Resource"];
+
+/// Elements that two statements must have in common, for one to cover the other.
+const FIXED: [&str; 4] = ["Effect", "NotPrincipal", "NotAction", "NotResource"];
+
+/// New policy of a bucket, compared with the present one.
+struct Comparison {
+    /// Statements of the new policy that need no consent.
+    harmless: Vec<Value>,
+    has_new_public_grant: bool,
+    /// Denials of the present policy that the new one does not cover.
+    dropped_denials: Vec<Value>,
+}
+
+/// Describes the losses of replacing a bucket's policy.
+pub(super) fn losses(new: Option<&BucketPolicy>, current: &BucketWithSettings) -> Vec<String> {
+    let comparison = Comparison::of(new, current);
+    let mut losses = Vec::new();
+    if comparison.has_new_public_grant {
+        losses.push("the new policy opens the bucket further to everybody".to_owned());
+    }
+    if !comparison.dropped_denials.is_empty() {
+        losses.push("a Deny of the present policy is removed or narrowed".to_owned());
+    }
+    losses
+}
+
+/// Returns a change whose policy keeps the present denials, and has no new public grant; `None` if nothing else differs.
+/// The denials are not validated again, so that none of them can hold up a revocation.
+pub(super) fn without_losses(
+    change: SettingChange,
+    current: &BucketWithSettings,
+) -> Result<Option<SettingChange>, Conflict> {
+    let SettingChange::Policy(new) = &change else {
+        return Ok(Some(change));
+    };
+    let comparison = Comparison::of(new.as_ref(), current);
+    if !comparison.has_new_public_grant && comparison.dropped_denials.is_empty() {
+        return Ok(Some(change));
+    }
+    let present = current.settings.policy.as_ref();
+    let all = [comparison.harmless, comparison.dropped_denials].concat();
+    if all == statements(&json_of(present)) {
+        return Ok(None);
+    }
+    let Some(base) = new.as_ref().or(present).filter(|_| !all.is_empty()) else {
+        return Ok(Some(SettingChange::Policy(None)));
+    };
+    let mut document = json_of(Some(base));
+    if let Some(listed) = document.get_mut("Statement") {
+        *listed = all.into();
+    }
+    let text = Document::new(document.to_string().into());
+    Ok(Some(SettingChange::Policy(Some(BucketPolicy {
+        text: text.map_err(|error| Conflict::of("policy", error))?,
+        ..*base
+    }))))
+}
+
+impl Comparison {
+    fn of(new: Option<&BucketPolicy>, current: &BucketWithSettings) -> Self {
+        let new = json_of(new);
+        let present = json_of(current.settings.policy.as_ref());
+        let is_in = |policy: &Value, statement: &Value| {
+            let mut all = statements(policy).iter();
+            all.any(|other| covers(other, statement))
+        };
+        let mut harmless = statements(&new).to_vec();
+        harmless.retain(|statement| {
+            let mut alone = json!({"Statement": statement});
+            if let Some((members, version)) = alone.as_object_mut().zip(new.get("Version")) {
+                members.insert("Version".to_owned(), version.clone());
+            }
+            !is_public(&current.bucket.name, &alone) || is_in(&present, statement)
+        });
+        let mut dropped_denials = statements(&present).to_vec();
+        dropped_denials.retain(|statement| {
+            statement.get("Effect").and_then(Value::as_str) == Some("Deny")
+                && !is_in(&new, statement)
+        });
+        Self {
+            has_new_public_grant: harmless.len() < statements(&new).len(),
+            harmless,
+            dropped_denials,
+        }
+    }
+}
+
+/// Whether the text of two statements shows that `wide` has the effect of `narrow` on all requests of the latter.
+fn covers(wide: &Value, narrow: &Value) -> bool {
+    let condition = wide.get("Condition");
+    let covers_list = |element: &&str| {
+        let patterns = wide.get(element).map_or_default(texts);
+        let listed = narrow.get(element).map_or_default(texts);
+        listed.iter().all(|text| {
+            patterns.iter().any(|pattern| {
+                let start = pattern.strip_suffix('*');
+                pattern == text || start.is_some_and(|start| text.starts_with(start))
+            })
+        })
+    };
+    FIXED.iter().all(|name| wide.get(name) == narrow.get(name))
+        && (condition.is_none() || condition == narrow.get("Condition"))
+        && LISTS.iter().all(covers_list)
+}
+
+/// Returns the texts in an element, however they are nested.
+fn texts(element: &Value) -> Vec<&str> {
+    match element {
+        Value::Array(items) => items.iter().flat_map(texts).collect(),
+        Value::Object(members) => members.values().flat_map(texts).collect(),
+        other => Vec::from_iter(other.as_str()),
+    }
+}
+
+fn json_of(policy: Option<&BucketPolicy>) -> Value {
+    let parsed = policy.and_then(|policy| serde_json::from_slice(policy.text.text()).ok());
+    parsed.unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statement_covers_only_what_it_lists_under_no_further_condition() {
+        let narrow = json!({"Effect": "Deny", "Principal": {"AWS": "a"}, "Action": "s3:GetObject", "Resource": "b/c/*"});
+        for (element, value, expected) in [
+            ("Sid", json!("other"), true),
+            ("Principal", json!({"AWS": ["b", "a"]}), true),
+            ("Principal", json!("*"), true),
+            ("Action", json!("s3:*"), true),
+            ("Resource", json!(["b/*"]), true),
+            ("Principal", json!({"AWS": "b"}), false),
+            ("Resource", json!("b/c/d/*"), false),
+            ("Effect", json!("Allow"), false),
+            ("Condition", json!({"Null": {"aws:userid": true}}), false),
+        ] {
+            let mut wide = narrow.clone();
+            wide[element] = value;
+            assert_eq!(covers(&wide, &narrow), expected, "{wide}");
+        }
+    }
+}
