@@ -4,6 +4,7 @@
 //! tiers/report           TierReport of the last comparison, by the leader of the root group or by a restore
 //! tiers/request          number of the latest request for a comparison
 //! tiers/failures/<node>  failing tiers, as one metadata node sees them; absent if none fails
+//! tiers/kept/<tier>      name of the latest deleted copy whose versions the tier's bucket has kept
 //! tiers/lost/<copy>      a copy that the restore of its version has found missing or damaged
 //! ```
 //!
@@ -27,6 +28,7 @@ pub use contents::{TierContents, TierInventory, count_unreferenced, visit_archiv
 const PREFIX: &str = "tiers/";
 const REPORT_RECORD: &str = "tiers/report";
 const REQUEST_RECORD: &str = "tiers/request";
+const KEPT_PREFIX: &str = "tiers/kept/";
 const FAILURES_PREFIX: &str = "tiers/failures/";
 const LOST_PREFIX: &str = "tiers/lost/";
 
@@ -45,6 +47,8 @@ pub struct TierState {
     pub request: u64,
     /// Failing tiers, by the name of the metadata node. That of a single server is empty.
     pub failures: BTreeMap<String, Vec<TierFailure>>,
+    /// Tiers that keep the space of deleted copies, each with the name of the latest such copy.
+    pub kept: BTreeMap<String, String>,
     /// Names of the copies that restores have found missing or damaged.
     pub found_lost: BTreeSet<String>,
 }
@@ -147,8 +151,6 @@ pub struct TierFailure {
     pub requests: String,
     /// Error of one such request.
     pub reason: String,
-    /// Whether the tier works, and only keeps the space of deleted copies.
-    pub is_space_kept: bool,
 }
 
 /// Returns the names of the tiers that storage classes are mapped to.
@@ -172,6 +174,9 @@ impl TierState {
             } else if let Some(node) = name.strip_prefix(FAILURES_PREFIX) {
                 let failures = serde_json::from_slice(&value).unwrap_or_default();
                 state.failures.insert(node.to_owned(), failures);
+            } else if let Some(tier) = name.strip_prefix(KEPT_PREFIX) {
+                let copy = serde_json::from_slice(&value).unwrap_or_default();
+                state.kept.insert(tier.to_owned(), copy);
             } else if let Some(copy) = name.strip_prefix(LOST_PREFIX) {
                 state.found_lost.insert(copy.to_owned());
             }
@@ -232,6 +237,19 @@ impl TierState {
         };
         let name = format!("{FAILURES_PREFIX}{node}");
         records.put(&name, value).await
+    }
+
+    /// Records the latest deleted copy whose versions a tier has kept; `None` once the tier keeps no such space.
+    ///
+    /// # Errors
+    /// See `MutateError`.
+    pub async fn store_kept(
+        records: &WorkRecords,
+        tier: &str,
+        copy: Option<&str>,
+    ) -> Result<(), MutateError> {
+        let value = copy.map_or_else(Bytes::new, |copy| encode(&copy));
+        records.put(&format!("{KEPT_PREFIX}{tier}"), value).await
     }
 
     /// Records that a restore has found a copy missing or damaged. Returns `false` if too many are recorded already.

@@ -6,7 +6,7 @@
 use std::io;
 use std::time::Duration;
 
-use cairn_runtime::timer_now;
+use cairn_runtime::{polling, timer_now};
 use cairn_s3::xml::Reply;
 use futures::TryStreamExt;
 use http::Method;
@@ -71,12 +71,14 @@ impl Bucket {
     /// When the server does not reply, or fails.
     pub async fn expires_versions(&self) -> io::Result<bool> {
         let known = *self.version_expiry.lock();
-        if let Some(known) = known.filter(|known| timer_now() - known.read_at < RULES_INTERVAL) {
+        if let Some(known) =
+            known.filter(|known| timer_now() - known.read_at < polling::scaled(RULES_INTERVAL))
+        {
             return Ok(known.has_rule);
         }
         let request = Request::bucket(Method::GET, &self.name).flag("lifecycle");
         let has_rule = match self.client.send(request).await {
-            Ok(response) => has_expiry_rule(&response, &self.prefix),
+            Ok(response) => has_expiry_rule(&response.body, &self.prefix),
             Err(error) => match error.status().map(|status| status.as_u16()) {
                 Some(400 | 401 | 403 | 404 | 405 | 501) => false,
                 _ => return Err(error.into()),
@@ -85,6 +87,19 @@ impl Bucket {
         let read_at = timer_now();
         *self.version_expiry.lock() = Some(VersionExpiry { read_at, has_rule });
         Ok(has_rule)
+    }
+
+    /// Returns whether a name whose deletion has returned [`Space::Kept`] may still take space that no lifecycle rule
+    /// will free.
+    ///
+    /// # Errors
+    /// When the server does not reply, fails, or does not permit the listing of versions.
+    pub async fn keeps_space_of(&self, name: &str) -> io::Result<bool> {
+        if self.expires_versions().await? {
+            return Ok(false);
+        }
+        let versions = self.versions_of(name).await?;
+        Ok(versions.iter().any(|version| version.len.is_some()))
     }
 
     /// Deletes the versions and markers of a name, oldest first, so that no earlier content becomes current.
@@ -124,12 +139,51 @@ impl Bucket {
     }
 }
 
-fn has_expiry_rule(response: &Response, prefix: &str) -> bool {
-    let rules = Reply::parse(&response.body).document;
+/// Whether a rule expires all noncurrent versions under `prefix`. A rule that spares the newest of them expires none
+/// here, because a deleted name has only one.
+fn has_expiry_rule(configuration: &[u8], prefix: &str) -> bool {
+    let rules = Reply::parse(configuration).document;
+    let is_unset = |value: Option<&str>| value.is_none_or(|value| value == "0");
     rules.find_all(&["Rule"]).into_iter().any(|rule| {
+        let mut expirations = rule.find_all(&["NoncurrentVersionExpiration"]).into_iter();
         rule.find("Status") == Some("Enabled")
             && prefix.starts_with(rule.find("Prefix").unwrap_or_default())
             && rule.find("Key").is_none()
-            && !rule.find_all(&["NoncurrentVersionExpiration"]).is_empty()
+            && is_unset(rule.find("ObjectSizeGreaterThan"))
+            && is_unset(rule.find("ObjectSizeLessThan"))
+            && expirations.any(|expiration| is_unset(expiration.find("NewerNoncurrentVersions")))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_rule_that_expires_every_deleted_name_counts() {
+        let newer = "<NewerNoncurrentVersions>3</NewerNoncurrentVersions>";
+        for (filter, expiration, counts) in [
+            ("<Prefix>copies/</Prefix>", "", true),
+            ("<Prefix>other/</Prefix>", "", false),
+            ("<Tag><Key>a</Key><Value>b</Value></Tag>", "", false),
+            (
+                "<ObjectSizeGreaterThan>9</ObjectSizeGreaterThan>",
+                "",
+                false,
+            ),
+            ("<ObjectSizeLessThan>9</ObjectSizeLessThan>", "", false),
+            ("", newer, false),
+        ] {
+            let rules = format!(
+                "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter>{filter}</Filter>\
+                 <NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays>{expiration}\
+                 </NoncurrentVersionExpiration></Rule></LifecycleConfiguration>"
+            );
+            assert_eq!(
+                has_expiry_rule(rules.as_bytes(), "copies/"),
+                counts,
+                "{rules}"
+            );
+        }
+    }
 }

@@ -12,7 +12,6 @@ const FSCK_COMMAND: &str = "cairn admin fsck";
 /// Adds at most one failure and one loss for each tier, and counts the lost versions in the census.
 pub(crate) fn add(status: &mut ClusterStatus, state: &TierState) {
     let mut failing = BTreeMap::new();
-    let mut growing = BTreeMap::new();
     for (node, failures) in &state.failures {
         if !is_running(status, node) {
             continue;
@@ -23,10 +22,6 @@ pub(crate) fn add(status: &mut ClusterStatus, state: &TierState) {
         };
         for failure in failures {
             let tier = &failure.tier;
-            if failure.is_space_kept {
-                growing.insert(tier, keeps_space(tier));
-                continue;
-            }
             let requests = &failure.requests;
             let reason = printable::foreign(&failure.reason);
             let cause = format!("{requests}{origin} to the cold tier {tier} fail ({reason})");
@@ -42,8 +37,10 @@ pub(crate) fn add(status: &mut ClusterStatus, state: &TierState) {
             census.counts.add_archived(counts.lost);
         }
     }
-    growing.append(&mut failing);
-    status.findings.extend(growing.into_values());
+    for tier in state.kept.keys() {
+        failing.entry(tier).or_insert_with(|| keeps_space(tier));
+    }
+    status.findings.extend(failing.into_values());
 }
 
 /// Whether the node that has recorded failures could also record their end. A single server has no name.
@@ -64,10 +61,13 @@ fn broken(tier: &str, cause: String) -> Finding {
 }
 
 fn keeps_space(tier: &str) -> Finding {
-    let cause = format!("deletions free no space in the versioned bucket of the cold tier {tier}");
+    let cause = format!(
+        "deletions free no space in the versioned bucket of the cold tier {tier}, because a lock or a lacking \
+         permission has kept the versions"
+    );
     FindingKind::TierKeepsSpace.about(tier, cause).cure(
-        "give its key s3:ListBucketVersions and s3:DeleteObjectVersion; or give the bucket a lifecycle rule that expires \
-         noncurrent versions, and the key s3:GetLifecycleConfiguration",
+        "give the bucket a lifecycle rule that expires all noncurrent versions, and the tier's key \
+         s3:GetLifecycleConfiguration",
     )
 }
 
@@ -144,7 +144,6 @@ mod tests {
             tier: tier.clone(),
             requests: "uploads".to_owned(),
             reason: "full".to_owned(),
-            is_space_kept: false,
         };
         let failures = failing_nodes.iter();
         let failures = failures.map(|node| ((*node).to_owned(), vec![failure.clone()]));
@@ -170,13 +169,8 @@ mod tests {
     #[test]
     fn tier_that_only_keeps_its_space_is_a_warning() {
         let mut status = status_with(TierCounts::default(), &[]);
-        let failure = TierFailure {
-            tier: "cold".to_owned(),
-            is_space_kept: true,
-            ..TierFailure::default()
-        };
         let state = TierState {
-            failures: [("cairn1".to_owned(), vec![failure])].into_iter().collect(),
+            kept: [("cold".to_owned(), "copy".to_owned())].into(),
             ..TierState::default()
         };
         add(&mut status, &state);

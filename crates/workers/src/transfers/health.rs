@@ -117,7 +117,6 @@ impl Health {
                 tier: tier.clone(),
                 requests: requests.to_owned(),
                 reason: reason.clone(),
-                is_space_kept: first.is_some_and(|(operation, _)| *operation == Operation::Purge),
             })
         });
         failures.collect()
@@ -136,7 +135,6 @@ const fn requests_of(operation: Operation) -> &'static str {
         Operation::Archive => "uploads",
         Operation::Restore => "downloads",
         Operation::Delete => "deletions",
-        Operation::Purge => "deletions of old versions",
     }
 }
 

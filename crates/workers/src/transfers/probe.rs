@@ -32,7 +32,7 @@ struct Prober<'a> {
 }
 
 /// Probes the tiers that are in use, and keeps the record of this node's failures up to date. Ends only if the process
-/// has no tier.
+/// has no tier, and no record of kept space is left.
 pub(super) async fn run(transfers: &Transfers, is_responsible: &IsResponsible, node: &str) {
     let mut prober = Prober {
         transfers,
@@ -55,7 +55,7 @@ pub(super) async fn run(transfers: &Transfers, is_responsible: &IsResponsible, n
         }
         let is_root_leader = is_responsible(GroupId::ROOT);
         match run.perform(prober.advance(is_root_leader)).await {
-            Ok(_) if transfers.tiers.buckets.is_empty() => return,
+            Ok(_) if prober.has_no_work() => return,
             Ok(false) if prober.failures().is_empty() => run.stand_by(),
             Ok(false) => run.skip(),
             Ok(true) => {
@@ -76,6 +76,9 @@ impl Prober<'_> {
             Some(state) => state,
             None => TierState::load(&self.records).await?,
         };
+        if is_root_leader {
+            self.end_kept_space(&state).await?;
+        }
         let has_probed = self.probe(&state, is_root_leader).await;
         let failures = self.failures();
         let published = state.failures.get(self.node).map_or(&[][..], Vec::as_slice);
@@ -85,6 +88,30 @@ impl Prober<'_> {
             TierState::store_failures(&self.records, self.node, &failures).await?;
         }
         Ok(has_probed)
+    }
+
+    /// Removes the record of each tier that keeps no space any more, or is no longer configured. A tier is checked as
+    /// often as it is probed, and its record stays in doubt.
+    async fn end_kept_space(&self, state: &TierState) -> Result<(), MutateError> {
+        let Transfers { meta, tiers, .. } = self.transfers;
+        for (tier, copy) in &state.kept {
+            let is_due = tiers
+                .health
+                .is_probe_due(tier, true, meta.clock().monotonic());
+            let has_ended = match tiers.buckets.get(tier) {
+                Some(bucket) => is_due && matches!(bucket.keeps_space_of(copy).await, Ok(false)),
+                None => true,
+            };
+            if has_ended {
+                TierState::store_kept(&self.records, tier, None).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn has_no_work(&self) -> bool {
+        let state = self.state.as_ref();
+        self.transfers.tiers.buckets.is_empty() && state.is_some_and(|state| state.kept.is_empty())
     }
 
     async fn probe(&self, state: &TierState, is_root_leader: bool) -> bool {
@@ -98,7 +125,7 @@ impl Prober<'_> {
         let in_use = state.counts_in_use(&topology.current());
         let mut probes = Vec::new();
         for (name, bucket) in &tiers.buckets {
-            if in_use.iter().all(|counts| counts.tier != *name) {
+            if in_use.iter().all(|counts| counts.tier != *name) && !state.kept.contains_key(name) {
                 tiers.health.forget_outage(name);
             } else if (tiers.health).is_probe_due(name, is_root_leader, clock.monotonic()) {
                 probes.push(async move {

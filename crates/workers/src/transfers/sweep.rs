@@ -8,9 +8,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_cluster_client::Changes;
+use cairn_census::tiers::TierState;
+use cairn_cluster_client::{Changes, WorkRecords};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job};
 use cairn_runtime::polling;
+use cairn_s3_client::Space;
 use cairn_types::archive::RemoteCopy;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::LIFECYCLE_VERSION;
@@ -123,24 +125,17 @@ impl Transfers {
         })
     }
 
-    async fn delete_copy(&self, copy: &RemoteCopy) -> Result<u128, TierError> {
+    async fn delete_copy(&self, copy: &RemoteCopy) -> Result<Space, TierError> {
         let failed = |reason| Operation::Delete.failed(copy, reason);
         let series = self.tiers.series(copy).map_err(failed)?;
         let space = series.delete().await.map_err(failed)?;
         let health = &self.tiers.health;
-        if space == cairn_s3_client::Space::Kept {
-            let cause = io::Error::other("a lock or a lacking permission keeps them");
-            let now = self.meta.clock().monotonic();
-            health.record_failure(&copy.tier, Operation::Purge, &cause, now);
-        } else {
-            health.record_success(&copy.tier, Operation::Purge);
-        }
         health.record_success(&copy.tier, Operation::Delete);
         let labels = [("tier", copy.tier.as_str())];
         self.metrics
             .counter("cairn_tier_deleted_copies_total", &labels)
             .inc();
-        Ok(copy.id)
+        Ok(space)
     }
 }
 
@@ -232,7 +227,13 @@ impl Pass<'_> {
             }
         }
         for (tier, copies) in unheld {
-            let deleted = self.delete(&tier, &copies).await;
+            let results = self.delete(&tier, &copies).await;
+            // The record comes first, because nothing else refers to a copy without a row.
+            if let Some((copy, _)) = results.iter().rfind(|(_, space)| *space == Space::Kept) {
+                let records = WorkRecords::new(self.transfers.meta.clone());
+                TierState::store_kept(&records, &tier, Some(&copy.name())).await?;
+            }
+            let deleted: Vec<u128> = results.iter().map(|(copy, _)| copy.id).collect();
             let schedule = &self.transfers.schedule;
             schedule.forget_copies(group, &deleted).await?;
             for id in &deleted {
@@ -259,8 +260,12 @@ impl Pass<'_> {
             && !self.transfers.tiers.is_active(reserved.copy.id)
     }
 
-    /// Deletes copies from one tier. Returns the ids of those that are gone.
-    async fn delete(&mut self, tier: &str, copies: &[RemoteCopy]) -> Vec<u128> {
+    /// Deletes copies from one tier. Returns those that are gone, each with the fate of its space.
+    async fn delete<'c>(
+        &mut self,
+        tier: &str,
+        copies: &'c [RemoteCopy],
+    ) -> Vec<(&'c RemoteCopy, Space)> {
         let mut deleted = Vec::new();
         let mut last_error = None;
         for batch in copies.chunks(BATCH_LEN) {
@@ -281,9 +286,9 @@ impl Pass<'_> {
             if batch.len() == BATCH_LEN && results.iter().all(Result::is_err) {
                 self.unavailable.insert(tier.to_owned());
             }
-            for result in results {
+            for (copy, result) in batch.iter().zip(results) {
                 match result {
-                    Ok(id) => deleted.push(id),
+                    Ok(space) => deleted.push((copy, space)),
                     Err(error) => self.transfers.tiers.count_failure(last_error.insert(error)),
                 }
             }

@@ -44,8 +44,6 @@ pub(super) enum Operation {
     Archive,
     Restore,
     Delete,
-    /// Deletion of the versions of a copy in a bucket with versioning.
-    Purge,
 }
 
 /// Failure of an operation on a remote copy.
@@ -152,7 +150,6 @@ impl Operation {
         match self {
             Self::Archive => "archive",
             Self::Restore => "restore",
-            Self::Purge => "purge",
             Self::Delete => "delete",
         }
     }

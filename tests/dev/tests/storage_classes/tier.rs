@@ -330,6 +330,38 @@ fn overwrite_during_the_upload_wins_and_the_copy_is_deleted() {
 }
 
 #[test]
+fn warning_of_kept_space_outlasts_a_restart_and_ends_with_a_rule_that_frees_it() {
+    let mut pair = Pair::start("tier-kept");
+    let configure = |tier: &Server, setting, body: &'static str| {
+        let put = bucket("PUT").query(setting, "");
+        succeed(
+            tier,
+            put.header("content-md5", md5(body.as_bytes())).body(body),
+        );
+    };
+    let versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+    let lock = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>\
+                <Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>";
+    configure(&pair.tier, "versioning", versioning);
+    configure(&pair.tier, "object-lock", lock);
+    let warns = |server: &Server| server.admin_status().contains("tier-keeps-space");
+    put_cold(&pair.server, "key", KIB);
+    eventually(&pair.server, || is_archived(&pair.server, "key"));
+    succeed(&pair.server, object("DELETE", "key"));
+    eventually(&pair.server, || warns(&pair.server));
+
+    let options = pair.server.options().clone();
+    pair.server.kill();
+    pair.server = Server::start(&options);
+    eventually(&pair.server, || warns(&pair.server));
+
+    let rule = "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter></Filter><NoncurrentVersionExpiration>\
+                <NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration></Rule></LifecycleConfiguration>";
+    configure(&pair.tier, "lifecycle", rule);
+    eventually(&pair.server, || !warns(&pair.server));
+}
+
+#[test]
 fn mapping_archives_existing_versions_and_they_stay_restorable_without_it() {
     let pair = Pair::start("tier-existing");
     let server = &pair.server;
