@@ -76,14 +76,15 @@ impl ByteLimit {
     }
 
     /// Waits for the tokens of `len` bytes, after the uploads that came before. A single slice does not queue, so that
-    /// small requests need not wait for large ones. Cancel safe.
-    pub(super) async fn take_in_turn(&self, len: u64, attempt: usize) {
+    /// small requests need not wait for large ones. Returns the result of `UploadQueue::wait`. Cancel safe.
+    pub(super) async fn take_in_turn(&self, len: u64, attempt: usize) -> Option<u64> {
         if len <= self.slice_len() {
-            return self.take(len).await;
+            self.take(len).await;
+            return Some(len);
         }
         let step_len = (QUEUE_WEIGHT * self.slice_len()).min(self.rate.get());
         let reserve = |len| self.reserve(len);
-        self.uploads.wait(len, attempt, step_len, reserve).await;
+        self.uploads.wait(len, attempt, step_len, reserve).await
     }
 
     /// Takes `len` tokens, at most one second's worth, and returns the time until they are due.

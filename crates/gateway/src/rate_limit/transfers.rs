@@ -8,7 +8,6 @@ use http::HeaderMap;
 use http_body::Body;
 
 use super::byte_limit::ByteLimit;
-use super::upload_queue::QUEUE_TIMEOUT;
 use super::{Pace, RateClass, Rates};
 use crate::Gateway;
 use crate::api_error::ApiError;
@@ -59,7 +58,8 @@ impl Gateway {
         if len > 0
             && let Some(pace) = self.admit_transfer(access, None).await?
         {
-            self.queue(&pace, len, 1).await?;
+            let paid_len = self.queue(&pace, len, 1).await?;
+            pace.wait_for(len - paid_len).await;
         }
         Ok(())
     }
@@ -93,12 +93,12 @@ impl Gateway {
         };
         let headers = &context.parts.headers;
         let len = sent_len.or_else(|| decoded_len(headers)).unwrap_or(0);
-        let paid_len = len.min(BUFFERED_LEN);
+        let buffered_len = len.min(BUFFERED_LEN);
         let queued = Box::pin(async {
-            let turn = pin!(self.queue(&pace, paid_len, attempt(headers)));
+            let turn = pin!(self.queue(&pace, buffered_len, attempt(headers)));
             context.recheck().during(turn).await
         });
-        queued.await?;
+        let paid_len = queued.await?;
         pace.set_paid(paid_len, len);
         body.slow_down(pace);
         Ok(())
@@ -116,20 +116,20 @@ impl Gateway {
         Ok(Some(pace))
     }
 
-    /// Waits for `len` tokens in the queue of each limit. Cancel safe.
-    async fn queue(&self, pace: &Pace, len: u64, attempt: usize) -> Result<(), ApiError> {
+    /// Waits for `len` tokens in the queue of each limit, and returns the number that all have given. Cancel safe.
+    async fn queue(&self, pace: &Pace, len: u64, attempt: usize) -> Result<u64, ApiError> {
         let _queued = phases::wait(Phase::Client);
         let mut turns = Vec::new();
         for limit in pace.limits() {
             turns.push(self.queue_at(limit, len, attempt));
         }
-        try_join_all(turns).await.map(drop)
+        Ok(try_join_all(turns).await?.into_iter().fold(len, u64::min))
     }
 
-    async fn queue_at(&self, limit: &ByteLimit, len: u64, attempt: usize) -> Result<(), ApiError> {
-        match tokio::time::timeout(QUEUE_TIMEOUT, limit.take_in_turn(len, attempt)).await {
-            Ok(()) => Ok(()),
-            Err(_) => Err(self.limits.reject(limit.subject()).await.into()),
+    async fn queue_at(&self, limit: &ByteLimit, len: u64, attempt: usize) -> Result<u64, ApiError> {
+        match limit.take_in_turn(len, attempt).await {
+            Some(taken) => Ok(taken),
+            None => Err(self.limits.reject(limit.subject()).await.into()),
         }
     }
 }

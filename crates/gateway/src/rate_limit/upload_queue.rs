@@ -7,10 +7,12 @@
 
 use std::time::Duration;
 
-use tokio::sync::Mutex;
+use cairn_runtime::timer_now;
+use tokio::sync::{Mutex, MutexGuard};
+use tokio::time::{sleep, timeout_at};
 
-/// Time after which a waiting upload is rejected. It leaves a quarter of a client's usual timeout for the body.
-pub(super) const QUEUE_TIMEOUT: Duration = Duration::from_secs(45);
+/// Maximum wait of an upload. It leaves a quarter of a client's usual timeout for the body.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Queue of one limit at one gateway. The locks are taken in the order of the fields.
 #[derive(Default)]
@@ -23,35 +25,50 @@ pub(super) struct UploadQueue {
 }
 
 impl UploadQueue {
-    /// Waits until the upload has `len` tokens. `attempt` is 1 unless the upload is a retry. `reserve` takes tokens,
-    /// at most `step_len`, and returns the time until they are due. Cancel safe.
+    /// Waits until the upload has `len` tokens, and returns their number; `None` after the timeout. An upload that has
+    /// waited for no other returns the tokens so far instead, because the low rate alone is no reason to reject it.
+    ///
+    /// `attempt` is 1 unless the upload is a retry. `reserve` takes tokens, at most `step_len`, and returns the time until
+    /// they are due. Cancel safe.
     pub(super) async fn wait<F: Future<Output = Duration>>(
         &self,
         len: u64,
         attempt: usize,
         step_len: u64,
         reserve: impl Fn(u64) -> F,
-    ) {
+    ) -> Option<u64> {
+        let deadline = timer_now() + QUEUE_TIMEOUT;
+        let is_first = self.collected.try_lock().is_ok();
+        let (_turns, mut collected) = timeout_at(deadline, self.enter(attempt)).await.ok()?;
+        while *collected < len && timer_now() < deadline {
+            let step = step_len.min(len - *collected);
+            let Ok(wait) = timeout_at(deadline, reserve(step)).await else {
+                break;
+            };
+            *collected += step;
+            if !wait.is_zero() {
+                sleep(wait.min(deadline - timer_now())).await;
+            }
+        }
+        let taken = len.min(*collected);
+        if taken < len && !is_first {
+            return None;
+        }
+        *collected -= taken;
+        Some(taken)
+    }
+
+    async fn enter(&self, attempt: usize) -> (Vec<MutexGuard<'_, ()>>, MutexGuard<'_, u64>) {
         let mut turns = Vec::new();
         for queue in self.early_attempts.iter().skip(attempt.saturating_sub(1)) {
             turns.push(queue.lock().await);
         }
-        let mut collected = self.collected.lock().await;
-        while *collected < len {
-            let step = step_len.min(len - *collected);
-            let wait = reserve(step).await;
-            *collected += step;
-            if !wait.is_zero() {
-                tokio::time::sleep(wait).await;
-            }
-        }
-        *collected -= len;
+        (turns, self.collected.lock().await)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use cairn_runtime::timer_now;
     use futures::StreamExt;
 
     use super::*;
@@ -62,8 +79,7 @@ mod tests {
         let reserve = move |len| std::future::ready(Duration::from_millis(len * 1000 / rate));
         let uploads = futures::stream::iter(0..count).map(|_| async move {
             for attempt in 1..=3 {
-                let turn = queue.wait(len, attempt, rate / 10, reserve);
-                if tokio::time::timeout(QUEUE_TIMEOUT, turn).await.is_ok() {
+                if queue.wait(len, attempt, rate / 10, reserve).await == Some(len) {
                     return 1;
                 }
                 tokio::time::sleep(Duration::from_secs(1)).await;
@@ -85,7 +101,10 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn upload_that_outlasts_a_timeout_alone_is_stored_by_its_retry() {
-        assert_eq!(upload(1, 8 << 20, 100 << 10).await, 1);
+    async fn first_upload_is_admitted_at_any_rate_with_the_tokens_so_far() {
+        let queue = UploadQueue::default();
+        let reserve = |_| std::future::ready(Duration::from_secs(1));
+        let upload = || queue.wait(1000, 1, 1, reserve);
+        assert_eq!(futures::join!(upload(), upload()), (Some(45), None));
     }
 }
