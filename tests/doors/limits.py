@@ -1,10 +1,13 @@
 """Rules 1 and 3 under quotas: no limit stands in the way of a revocation, and no door leads around a limit."""
 
 import math
+import selectors
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
+from http.client import HTTPConnection
 from itertools import product
 from pathlib import Path
 
@@ -31,6 +34,7 @@ Quota = Callable[..., object]
 def check_limits(home: Path, outside: Outside) -> Iterator[str]:
     with Store(home, outside) as store:
         yield from check_doors_of_owner(store)
+        yield from check_visitors(store)
         yield from check_account(store)
         yield from check_namespace(store)
         yield from check_ways(store)
@@ -44,6 +48,12 @@ def is_slowed_down(request: Request) -> bool:
         return response.status == 503 and "retry-after" in response.headers
     finally:
         connection.close()
+
+
+def responds_soon(connection: HTTPConnection) -> bool:
+    with selectors.DefaultSelector() as selector:
+        selector.register(connection.sock, selectors.EVENT_READ)
+        return bool(selector.select(1))
 
 
 def use_up_bytes(quota: Quota, visit: Visit) -> None:
@@ -219,3 +229,32 @@ def check_doors_of_owner(store: Store) -> Iterator[str]:
             "a deletion": root.request("DELETE", source),
         }.items():
             yield from failure(f"{name} under a limit on bytes", request.send)
+
+
+def check_visitors(store: Store) -> Iterator[str]:
+    """The visitors of a bucket take no more from its owner than the bucket's limit."""
+    root, visit, quota = add_team(store)
+    guest, _, _ = add_team(store)
+    anonymous = store.client(ANONYMOUS)
+    root.request("DELETE", visit.name, {"publicAccessBlock": ""}).send()
+    root.configure(visit.name, "policy", policy(visit.bucket_rights() | {"Principal": "*"}))
+    private = f"{visit.name}-private"
+    root.request("PUT", private).send()
+    quota("--requests-per-second=10")
+    wait_until(lambda: any(is_slowed_down(root.request("GET", private)) for _ in range(50)), "the limit applies")
+    store.admin("bucket", "quota", visit.name, "--requests-per-second=3")
+    store.root.request("HEAD", visit.name).send()
+    with visit.held:
+        batch = anonymous.request("POST", visit.name, {"delete": ""}, content_md5(DELETIONS), DELETIONS)
+        # Until a batch is admitted, and so gets no response.
+        wait_until(lambda: not responds_soon(visit.hold(batch)), "a batch waits")
+        for _ in range(FLOOD_COUNT):
+            visit.hold(guest.request("HEAD", visit.name))
+        if not is_slowed_down(anonymous.request("HEAD", visit.name)):
+            yield "an unsigned request passes the limit of a bucket"
+        refusals = 0
+        for _ in range(8):
+            time.sleep(0.25)
+            refusals += is_slowed_down(root.request("GET", private))
+        if refusals > 2:
+            yield f"the owner's requests to another bucket are refused {refusals} times of 8"

@@ -43,7 +43,7 @@ impl Gateway {
         }
         if let Some(Continuation(signer)) = parts.extensions.get() {
             // Boxed to keep the futures of requests small.
-            return Box::pin(self.verify_continuation(&claim, signer, class)).await;
+            return Box::pin(self.verify_continuation(parts, &claim, signer, class)).await;
         }
         self.verify_claim(parts, &claim, class).await
     }
@@ -51,6 +51,7 @@ impl Gateway {
     /// Verifies the signature of a call that is part of a running request of `signer`.
     async fn verify_continuation(
         &self,
+        parts: &Parts,
         claim: &RequestClaim<'_>,
         signer: &Arc<Signer>,
         class: RateClass,
@@ -63,7 +64,7 @@ impl Gateway {
         let now = self.clock.now();
         let verified = self.authenticator.verify_claim(claim, credential, now)?;
         note::caller(&verified);
-        self.charge_signer(signer, class).await?;
+        self.charge_signer(parts, signer, class).await?;
         Ok((verified, Some(Arc::clone(signer))))
     }
 
@@ -127,7 +128,7 @@ impl Gateway {
             return Err(Code::InvalidToken.into());
         }
         self.identities.service.record_use(&signer, service);
-        self.charge_signer(&signer, class).await?;
+        self.charge_signer(parts, &signer, class).await?;
         Ok((verified, Some(signer)))
     }
 

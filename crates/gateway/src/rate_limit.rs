@@ -5,6 +5,7 @@
 //!
 //! No rate rejects a request that can take access away: see `RateClass`.
 
+mod batch;
 mod byte_limit;
 mod class;
 mod limiter;
@@ -15,13 +16,13 @@ mod reserve;
 mod transfers;
 mod upload_queue;
 
-use std::time::Duration;
-
 use cairn_identity::Signer;
 use cairn_runtime::Tasks;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
+use http::request::Parts;
 
+pub(crate) use self::batch::Batch;
 pub(crate) use self::class::RateClass;
 use self::limiter::RateError;
 pub(crate) use self::limiter::RateLimiter;
@@ -30,6 +31,7 @@ pub(crate) use self::rates::Rates;
 use crate::Gateway;
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::authorize::{BucketAccess, RequestCaller};
+use crate::origin::RequestOrigin;
 
 impl Gateway {
     /// Starts the task without which the rates of accounts do not apply.
@@ -43,15 +45,22 @@ impl Gateway {
     /// `SlowDown`, or the metadata is unavailable.
     pub(crate) async fn charge_signer(
         &self,
+        parts: &Parts,
         signer: &Signer,
         class: RateClass,
     ) -> Result<(), ApiError> {
         let rates = self.limits.rates_of_signer(Some(signer));
-        Ok(self.limits.charge(&rates, class, Some(signer)).await?)
+        if rates.is_empty() {
+            return Ok(());
+        }
+        let client = (parts.extensions.get::<RequestOrigin>()).and_then(|origin| origin.client);
+        Ok(self
+            .limits
+            .charge(&rates, class, Some(signer), client)
+            .await?)
     }
 
-    /// Counts `count` further requests for one that does the work of many. Returns the time for which the response has
-    /// to wait, so that the client's next request is within the rates.
+    /// Counts `count` further requests for one that does the work of many. Returns `None` if no limit applies.
     ///
     /// # Errors
     /// `SlowDown`, or the metadata is unavailable.
@@ -59,9 +68,9 @@ impl Gateway {
         &self,
         access: &BucketAccess,
         count: u64,
-    ) -> Result<Duration, ApiError> {
+    ) -> Result<Option<Batch>, ApiError> {
         let rates = self.rates(access.caller(), Some(access));
-        Ok(self.limits.borrow_requests(&rates, count).await?)
+        Ok(Batch::admit(&self.limits, &rates, count).await?)
     }
 
     /// Returns all rates toward which a request has been counted.

@@ -65,7 +65,7 @@ pub(crate) struct RequestCaller {
     pub(super) is_replication: bool,
     /// Present if the comparison of an import reads a copy.
     pub(crate) read_of_copy: Option<ReadOfCopy>,
-    client: Option<IpAddr>,
+    pub(super) client: Option<IpAddr>,
     /// Bucket or object that the request addresses.
     pub(crate) target: RequestTarget,
     /// Limit on the work of all decisions about the request.
@@ -203,10 +203,12 @@ impl RequestCaller {
         signer.map_or(Claimant::Anonymous, Signer::claimant)
     }
 
-    /// Returns the class of the request for the limits on rates.
+    /// Returns the class of the request for the limits on rates. An anonymous caller administers nothing.
     pub(crate) fn rate_class(&self) -> RateClass {
-        self.request
-            .map_or(RateClass::Data, |(_, operation)| RateClass::of(operation))
+        match self.request {
+            Some((_, operation)) if self.identity.is_some() => RateClass::of(operation),
+            _ => RateClass::Data,
+        }
     }
 
     /// Makes all further decisions use this identity and this time.

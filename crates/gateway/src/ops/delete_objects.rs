@@ -1,10 +1,8 @@
 //! `DeleteObjects`.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use cairn_engine::Engine;
-use cairn_runtime::phases::{self, Phase};
 use cairn_s3::code::Code;
 use cairn_s3::compatibility::Compatibility;
 use cairn_s3::input::{DeleteEntry, DeleteObjectsInput};
@@ -20,6 +18,7 @@ use crate::authorize::action::{BYPASS_GOVERNANCE, versioned_action};
 use crate::authorize::context::delete_entry_conditions;
 use crate::authorize::{BucketAccess, PermissionCheck};
 use crate::local_call::is_local;
+use crate::rate_limit::Batch;
 use crate::request_body::RequestBody;
 use crate::request_log::note;
 
@@ -41,7 +40,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         DeleteEntry::Refused(..) => None,
     });
     let targets = &targets.collect::<Vec<_>>();
-    let delay = charge_deletions(context, targets.len()).await?;
+    let batch = charge_deletions(context, targets.len()).await?;
     note::deleting(targets);
     let keys: Vec<_> = targets.iter().map(|target| &target.key).collect();
     access.adopt(&keys).await?;
@@ -59,22 +58,20 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         entries: results(entries, outcomes, access.compatibility()),
     };
     note::deleted(&output.entries);
-    if !delay.is_zero() {
-        let _delayed = phases::wait(Phase::Client);
-        tokio::time::sleep(delay).await;
+    if let Some(batch) = batch {
+        batch.wait().await;
     }
     Ok(with_index(index, output.to_response()))
 }
 
-/// Counts each deletion after the first as a request, except for the operator's commands. Returns the time for which
-/// the response has to wait.
+/// Counts each deletion after the first as a request, except for the operator's commands.
 async fn charge_deletions(
     context: OperationContext<'_>,
     count: usize,
-) -> Result<Duration, ApiError> {
+) -> Result<Option<Batch>, ApiError> {
     let access = context.bucket_access()?;
     if count <= 1 || (is_local(context.parts) && access.caller().acts_for_cluster_root()) {
-        return Ok(Duration::ZERO);
+        return Ok(None);
     }
     context
         .gateway

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use cairn_cluster_client::Indexed;
 use cairn_cluster_client::objects::ObjectPage;
 use cairn_engine::Engine;
-use cairn_runtime::phases::{self, Phase};
 use cairn_s3::input::{ListObjectsInput, ListObjectsV2Input};
 use cairn_s3::output::{ListObjectsOutput, ListObjectsV2Output, ListedMetadata, Owners};
 use cairn_types::name::ObjectKey;
@@ -82,10 +81,8 @@ pub(super) async fn listed_metadata<T: Sync>(
     }
     let access = context.bucket_access()?;
     let count = rows.len() as u64;
-    let pause = context.gateway.charge_further(access, count).await?;
-    if !pause.is_zero() {
-        let _delayed = phases::wait(Phase::Client);
-        tokio::time::sleep(pause).await;
+    if let Some(batch) = context.gateway.charge_further(access, count).await? {
+        batch.wait().await;
     }
     access.listed_metadata(rows, name).await
 }

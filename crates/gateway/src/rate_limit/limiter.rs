@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::num::{NonZeroU32, NonZeroU64};
 use std::sync::Arc;
 use std::time::Duration;
@@ -177,51 +178,63 @@ impl RateLimiter {
         rates: &Rates,
         class: RateClass,
         signer: Option<&Signer>,
+        client: Option<IpAddr>,
     ) -> Result<(), RateError> {
         for (subject, rate) in rates.of_requests() {
             // Boxed to keep the futures of requests small.
-            Box::pin(self.admit(subject, rate, class, signer)).await?;
+            let taken = Box::pin(self.shared.take_token(subject, rate)).await;
+            match (taken, class) {
+                (Ok(true), _) => {}
+                // The request takes nothing from the later limits, whose owners it would otherwise crowd out.
+                (_, RateClass::Administration) => {
+                    let _delayed = phases::wait(Phase::Client);
+                    let name = subject.name();
+                    Box::pin(self.shared.reserve.wait(&name, signer, client)).await;
+                    break;
+                }
+                (Ok(false), RateClass::Data) => return Err(Box::pin(self.reject(subject)).await),
+                (Err(error), RateClass::Data) => return Err(error.into()),
+            }
         }
         Ok(())
     }
 
-    async fn admit(
+    /// Takes the tokens of up to `count` requests, also if they do not exist yet. Returns the time until they are due;
+    /// `None` if the debt is at its maximum.
+    ///
+    /// # Errors
+    /// The leader of the root group does not reply.
+    pub(super) async fn borrow_tokens(
         &self,
         subject: &Subject,
         rate: NonZeroU32,
-        class: RateClass,
-        signer: Option<&Signer>,
-    ) -> Result<(), RateError> {
-        let taken = self.shared.take_token(subject, rate).await;
-        match (taken, class) {
-            (Ok(true), _) => Ok(()),
-            (_, RateClass::Administration) => {
-                let _delayed = phases::wait(Phase::Client);
-                self.shared.reserve.wait(&subject.name(), signer).await;
-                Ok(())
-            }
-            (Ok(false), RateClass::Data) => Err(self.reject(subject).await),
-            (Err(error), RateClass::Data) => Err(error.into()),
+        mut count: u64,
+    ) -> Result<Option<Duration>, QueryError> {
+        let clock = self.shared.meta.clock();
+        let lock = self.shared.tokens_of(subject, rate);
+        let mut tokens = lock.lock().await;
+        if tokens.next_call_at >= clock.monotonic() + DEBT_MAX {
+            return Ok(None);
         }
-    }
-
-    /// Takes the tokens of `count` requests, also if they do not exist yet. Returns the time until they are due.
-    ///
-    /// # Errors
-    /// Earlier requests have borrowed all that they may, or the leader of the root group does not reply.
-    pub(super) async fn borrow_requests(
-        &self,
-        rates: &Rates,
-        count: u64,
-    ) -> Result<Duration, RateError> {
-        let mut longest = Duration::ZERO;
-        for (subject, rate) in rates.of_requests() {
-            match self.shared.borrow_tokens(subject, rate, count).await? {
-                Some(wait) => longest = longest.max(wait),
-                None => return Err(self.reject(subject).await),
-            }
+        let meta = self
+            .shared
+            .meta
+            .with_deadline(clock.monotonic() + TOKEN_TIMEOUT);
+        let name = subject.name();
+        let mut wait = Duration::ZERO;
+        // The leader lends one second's worth at a time.
+        while count > 0 && wait < DEBT_MAX {
+            let step = count.min(rate.get().into());
+            wait = meta.borrow_tokens(&name, rate.into(), step).await?;
+            tokens.next_call_at = clock.monotonic() + wait;
+            count -= step;
         }
-        Ok(longest)
+        // The leader rounds the time down.
+        Ok(Some(if wait.is_zero() {
+            wait
+        } else {
+            wait + EMPTY_INTERVAL
+        }))
     }
 
     /// Returns the pace of the bytes that count toward `rates`; `None` if none limits its bytes.
@@ -292,37 +305,6 @@ impl SharedLimiter {
         };
         tokens.count = left;
         Ok(true)
-    }
-
-    /// Borrows up to `count` tokens, and returns the time until they are due; `None` if the debt is at its maximum.
-    async fn borrow_tokens(
-        &self,
-        subject: &Subject,
-        rate: NonZeroU32,
-        mut count: u64,
-    ) -> Result<Option<Duration>, QueryError> {
-        let clock = self.meta.clock();
-        let lock = self.tokens_of(subject, rate);
-        let mut tokens = lock.lock().await;
-        if tokens.next_call_at >= clock.monotonic() + DEBT_MAX {
-            return Ok(None);
-        }
-        let meta = self.meta.with_deadline(clock.monotonic() + TOKEN_TIMEOUT);
-        let name = subject.name();
-        let mut wait = Duration::ZERO;
-        // The leader lends one second's worth at a time.
-        while count > 0 && wait < DEBT_MAX {
-            let step = count.min(rate.get().into());
-            wait = meta.borrow_tokens(&name, rate.into(), step).await?;
-            tokens.next_call_at = clock.monotonic() + wait;
-            count -= step;
-        }
-        // The leader rounds the time down.
-        Ok(Some(if wait.is_zero() {
-            wait
-        } else {
-            wait + EMPTY_INTERVAL
-        }))
     }
 
     fn tokens_of(&self, subject: &Subject, rate: NonZeroU32) -> Arc<Mutex<Tokens>> {

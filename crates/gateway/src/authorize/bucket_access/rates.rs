@@ -39,7 +39,7 @@ impl BucketAccess {
             // The signature of the owner's own request has been counted.
             let rates = rates.without(&limits.rates_of_signer(signer));
             limits
-                .charge(&rates, self.caller.rate_class(), signer)
+                .charge(&rates, self.caller.rate_class(), signer, self.caller.client)
                 .await?;
         }
         self.is_charged.store(true, Ordering::Relaxed);
