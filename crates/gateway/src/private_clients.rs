@@ -21,6 +21,9 @@ pub const WELL_KNOWN_KEY_IS_REFUSED: &str = "Well-known keys such as cairnadmin 
     private addresses, and not for a public client behind a proxy. Use other keys: for the root user, start the server \
     with your own in CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY.";
 
+/// Detail of the error that names the refused key, by which the APIs of other error formats recognize the refusal.
+pub(crate) const WELL_KNOWN_KEY_DETAIL: &str = "WellKnownKey";
+
 /// Whether a request comes from a private network. The listener of the console's port passes the address of the
 /// connection as a `SocketAddr` among the extensions. A request of unknown origin counts as public.
 pub fn is_from_private_client(parts: &Parts) -> bool {
@@ -60,7 +63,9 @@ impl Gateway {
         if is_from_private_client(parts) || !Box::pin(self.has_well_known_key(signer)).await? {
             return Ok(());
         }
-        Err(S3Error::with_message(Code::AccessDenied, WELL_KNOWN_KEY_IS_REFUSED).into())
+        let key = signer.access_key().unwrap_or_default();
+        let refusal = S3Error::with_message(Code::AccessDenied, WELL_KNOWN_KEY_IS_REFUSED);
+        Err(refusal.detail(WELL_KNOWN_KEY_DETAIL, key).into())
     }
 
     /// Whether the key or session of `signer` works from the address of `browser`.

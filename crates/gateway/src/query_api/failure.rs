@@ -6,6 +6,7 @@ use http::{HeaderValue, Response};
 
 use crate::api_error::ApiError;
 use crate::pipeline::{DENIED_BY_HEADER, add_reason, log_error};
+use crate::private_clients::WELL_KNOWN_KEY_DETAIL;
 use crate::request_id::HttpRequestId;
 use crate::request_log::note;
 use crate::response_body::ResponseBody;
@@ -66,13 +67,11 @@ impl From<QueryError> for QueryFailure {
 /// Returns the counterpart of an S3 error. The details are dropped, because they may repeat parameters.
 fn translate(error: &ApiError) -> QueryError {
     let mut message = error.s3_error.message();
-    let is_about_time = error
-        .s3_error
-        .details()
-        .iter()
-        .any(|(name, _)| *name == "ServerTime");
+    let details = error.s3_error.details();
+    let has_detail = |detail| details.iter().any(|(name, _)| *name == detail);
     let code = match error.code() {
-        _ if is_about_time => ErrorCode::RequestExpired,
+        _ if has_detail("ServerTime") => ErrorCode::RequestExpired,
+        _ if has_detail(WELL_KNOWN_KEY_DETAIL) => ErrorCode::AccessDenied,
         Code::InvalidAccessKeyId | Code::InvalidToken => {
             message = "The security token included in the request is invalid.";
             ErrorCode::InvalidClientTokenId
