@@ -49,7 +49,7 @@ use crate::request_log::note;
 use crate::rules::{BucketRules, RulesCache};
 pub(crate) use bucket_access::{BucketAccess, KeyUse, SettingsRetries, upload_key};
 pub(crate) use caller::RequestCaller;
-pub use explain::{StoredRules, explain};
+pub use explain::{StoredRules, explain, first_usable_bucket};
 pub(crate) use permission_check::PermissionCheck;
 pub use rights::BucketRights;
 pub(crate) use upload_conditions::completed_version;

@@ -159,7 +159,7 @@ use tokio::time::Instant;
 pub use active_storage::ActiveStorageConfig;
 pub use api_error::{ApiError, UnavailableReason};
 use authorize::Authorizer;
-pub use authorize::{BucketRights, StoredRules, explain};
+pub use authorize::{BucketRights, StoredRules, explain, first_usable_bucket};
 use body_drain::DrainedBody;
 pub use browser::Browser;
 pub use cors::console::{ConsoleOrigins, ORIGIN_PARAMETER};

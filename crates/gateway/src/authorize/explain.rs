@@ -6,21 +6,23 @@ use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_cluster_client::{Buckets, Objects};
 use cairn_identity::IdentityService;
 use cairn_policy::authorization::{
-    BucketFacts, Decision, ObjectFacts, Request as IamRequest, decide,
+    BucketFacts, Decision, ObjectFacts, Request as IamRequest, decide, may_browse,
 };
 use cairn_policy::context::{Context, Value};
 use cairn_policy::requester::Requester;
 use cairn_policy::{Action, Identity, Resource};
 use cairn_s3::code::Code;
 use cairn_s3::operations::Operation;
-use cairn_types::name::ObjectKey;
+use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::version::NamedVersion;
 use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt};
 
 use super::action::{depends_on_object, versioned_action};
 use super::load_rules;
 use super::permission_check::{ObjectAttributes, PermissionCheck};
+use super::usable_buckets::BLIND_READS_MAX;
 use crate::api_error::ApiError;
 use crate::rules::BucketRules;
 
@@ -71,6 +73,29 @@ pub fn explain<'a>(
             check.object = stored_object(buckets, &current.bucket, key, version, &rules).await?;
         }
         Ok(decide(&check.request(requester, name, &rules, context)))
+    })
+}
+
+/// Returns the first bucket that `ListBuckets` shows to `identity` as one that it may use.
+///
+/// # Errors
+/// The metadata is unavailable.
+pub fn first_usable_bucket<'a>(
+    buckets: &'a Buckets,
+    identities: &'a IdentityService,
+    identity: &'a Identity,
+    context: &'a Context,
+) -> BoxFuture<'a, Result<Option<BucketName>, ApiError>> {
+    Box::pin(async move {
+        let mut all = buckets.all_settings(None).take(BLIND_READS_MAX);
+        while let Some(read) = all.try_next().await? {
+            let rules = load_rules(identities, &read.bucket, read.settings).await?;
+            let name = &read.bucket.name;
+            if may_browse(identity, name, Some(rules.as_iam_bucket()), context) {
+                return Ok(Some(name.clone()));
+            }
+        }
+        Ok(None)
     })
 }
 

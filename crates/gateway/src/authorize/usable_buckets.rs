@@ -21,7 +21,7 @@ const NAMES_MAX: u32 = 10_000;
 
 /// Number of buckets whose rules are read in any case. A later one must be in the caller's account, and be allowed
 /// by the caller's own policies.
-const BLIND_READS_MAX: usize = 1_000;
+pub(super) const BLIND_READS_MAX: usize = 1_000;
 
 const CONCURRENT_READS: usize = 32;
 

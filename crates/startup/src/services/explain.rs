@@ -12,13 +12,14 @@ use cairn_access_admin::grants::Grants;
 use cairn_admin::explain::{Explainer, Explanation, Question, Statement};
 use cairn_admin_api::ChangeError;
 use cairn_cluster_client::{Buckets, MetaClient};
-use cairn_config::S3Section;
+use cairn_config::{S3Section, Toggle};
 use cairn_identity::{Directory, IdentityService, ManagedPolicy, Topic};
 use cairn_identity_api::{ApiAction, sts};
 use cairn_policy::authorization::{Decision, TrustCaller};
 use cairn_policy::context::Context;
 use cairn_policy::{Action, Arn, Identity, Resource};
 use cairn_s3::code::Code;
+use cairn_s3::operations::Operation;
 use cairn_types::name::{BucketName, ObjectKey};
 
 use caller::Caller;
@@ -89,6 +90,9 @@ impl Decider {
                 resource.to_owned(),
             )
         };
+        let usable = self
+            .usable_bucket(identity, action, &decision, &context)
+            .await?;
         let buckets = Buckets::new(self.meta.clone());
         let request = Explanation {
             mistakes: mistakes::find(&buckets, identity, action, &resource).await,
@@ -105,17 +109,42 @@ impl Decider {
                 ..request
             },
             None => Explanation {
-                allowed: decision.is_allowed(),
+                allowed: decision.is_allowed() || usable.is_some(),
                 layer: decision.layer().to_owned(),
                 statement: decision.statement().map(|(policy, name)| Statement {
                     policy: policy.to_owned(),
                     index: name.index,
                     sid: name.sid.clone(),
                 }),
-                reason: decision.to_string(),
+                reason: usable.map_or_else(
+                    || decision.to_string(),
+                    |bucket| format!("allowed only for the buckets that the caller may use, such as {bucket} (s3.list_usable_buckets)"),
+                ),
                 ..request
             },
         })
+    }
+
+    /// Returns a bucket that `ListBuckets` shows although `decision` lacks the permission to list all buckets.
+    async fn usable_bucket(
+        &self,
+        identity: Option<&Identity>,
+        action: Action,
+        decision: &Decision,
+        context: &Context,
+    ) -> Result<Option<BucketName>, ChangeError> {
+        let searches = action == Operation::ListBuckets.row().action
+            && self.s3.list_usable_buckets != Toggle::Off
+            && matches!(decision, Decision::Deny(reason) if !reason.is_final());
+        let Some(identity) = identity.filter(|_| searches) else {
+            return Ok(None);
+        };
+        let buckets = Buckets::new(self.meta.clone());
+        let found =
+            cairn_gateway::first_usable_bucket(&buckets, &self.identities, identity, context);
+        found
+            .await
+            .map_err(|error| ChangeError::Unavailable(error.s3_error.to_string()))
     }
 
     /// Returns the decision, and the ARN of the resource.
