@@ -63,7 +63,7 @@ struct Sender {
 struct Member<'a> {
     holder: Holder<'a>,
     present: Identity,
-    /// `None` if it did not exist before. Ids are never reused, so an earlier namesake does not count.
+    /// `None` if it did not exist before, or was suspended only then. An earlier namesake has another id.
     former: Option<(Holder<'a>, Identity)>,
 }
 
@@ -130,7 +130,11 @@ impl Grants {
         let mut members = Vec::new();
         for holder in Holder::all(after) {
             tokio::task::yield_now().await;
-            let former = match Holder::by_id(before, &holder.entity().id) {
+            let is_resumed = |earlier: &Holder<'_>| {
+                earlier.person(before).is_suspended && !holder.person(after).is_suspended
+            };
+            let earlier = Holder::by_id(before, &holder.entity().id);
+            let former = match earlier.filter(|earlier| !is_resumed(earlier)) {
                 Some(earlier) => Some((earlier, earlier.identity(&self.identities, before)?)),
                 None => None,
             };

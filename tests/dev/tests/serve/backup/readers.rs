@@ -53,6 +53,8 @@ fn only_readers_who_were_none_in_the_point_stop_a_restore() {
     }
     root.put_bucket_policy("files", &public("files/public/*"));
     run(&server, "grant alice files/team", 0);
+    run(&server, "grant carol files/team", 0);
+    run(&server, "user set carol --suspended true", 0);
     run(&server, "backup now --wait", 0);
 
     for harmless in [
@@ -68,6 +70,8 @@ fn only_readers_who_were_none_in_the_point_stop_a_restore() {
         "for everybody,",
     );
     assert_refused(&server, "files/private/a --to files/team/b", "for alice,");
+    run(&server, "user set carol --suspended false", 0);
+    assert_refused(&server, "files/team", "for carol,");
     run(&server, "grant alice copy/private", 0);
     assert_refused(&server, "files --to copy", "for alice,");
 
