@@ -50,13 +50,13 @@ pub enum BackupCall {
 /// Describes the points that a place had when it was last seen, as in `3 points at /mnt/a, the newest from …`.
 pub fn describe_place(place: &KnownPlace) -> String {
     let bound = if place.is_outdated { "at least " } else { "" };
-    let lock = match place.locked_until_ms {
-        Some(until_ms) => format!(", locked until {}", Time(until_ms)),
-        None if place.is_outdated && place.location.starts_with("s3://") => {
-            ", with unknown locks".to_owned()
-        }
-        None => String::new(),
+    let doubt = if place.has_unread_locks {
+        "possibly "
+    } else {
+        ""
     };
+    let lock = place.end_of_locks_ms();
+    let lock = lock.map_or_default(|until_ms| format!(", {doubt}locked until {}", Time(until_ms)));
     format!(
         "{bound}{} at {}, the newest from {}{lock}",
         counted(place.points, "point"),

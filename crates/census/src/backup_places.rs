@@ -18,6 +18,9 @@ const RECORD: &str = "backup-places";
 /// Maximum number of former places. Beyond it, the earliest ones share an entry.
 const FORMER_MAX: usize = 100;
 
+/// Time in milliseconds for which locks that were never read are assumed to last. It covers twelve monthly points.
+const UNREAD_LOCK_MS: u64 = 366 * 24 * 60 * 60 * 1000;
+
 /// Location of that shared entry.
 const EARLIEST_PLACES: &str = "earliest-places";
 
@@ -48,6 +51,8 @@ pub struct KnownPlace {
     pub newest_point: u64,
     /// End of the last lock on a point, in milliseconds since 1970.
     pub locked_until_ms: Option<u64>,
+    /// Whether an earlier release has written a point to a bucket, and its lock was never read.
+    pub has_unread_locks: bool,
     /// Ids of the master keys that the points are known to need.
     pub master_keys: BTreeSet<String>,
     /// Whether some points could not be read, and so may need any key.
@@ -61,7 +66,7 @@ pub struct KnownPlace {
 struct LastPoint {
     location: String,
     id: LastPointId,
-    /// `None` also in the record of an earlier release.
+    /// 0 without a lock; `None` in the record of an earlier release.
     locked_until_ms: Option<u64>,
 }
 
@@ -153,7 +158,9 @@ impl BackupPlaces {
         let mut added = KnownPlace::at(location);
         let present = self.present.as_mut().filter(|place| place.is_at(location));
         let place = present.unwrap_or(&mut added);
-        place.locked_until_ms = place.locked_until_ms.max(locked_until_ms);
+        let lock = locked_until_ms.filter(|until_ms| *until_ms > 0);
+        place.locked_until_ms = place.locked_until_ms.max(lock);
+        place.has_unread_locks |= locked_until_ms.is_none() && location.starts_with("s3://");
         place.points += 1;
         place.newest_point = number;
         place.is_outdated = true;
@@ -171,7 +178,7 @@ impl BackupPlaces {
         for place in self.former.drain(..=excess) {
             shared.points += place.points;
             shared.newest_point = shared.newest_point.max(place.newest_point);
-            shared.locked_until_ms = shared.locked_until_ms.max(place.locked_until_ms);
+            shared.locked_until_ms = shared.locked_until_ms.max(place.end_of_locks_ms());
             shared.master_keys.extend(place.master_keys);
             shared.has_unread_points |= place.has_unread_points || place.is_outdated;
         }
@@ -186,6 +193,13 @@ impl KnownPlace {
             location: location.trim_end_matches('/').to_owned(),
             ..Self::default()
         }
+    }
+
+    /// Returns the time until which a point is locked, or may be.
+    pub fn end_of_locks_ms(&self) -> Option<u64> {
+        let assumed_ms = self.newest_point.saturating_add(UNREAD_LOCK_MS);
+        let assumed_ms = self.has_unread_locks.then_some(assumed_ms);
+        self.locked_until_ms.max(assumed_ms)
     }
 
     /// Whether the place has this path or URL.
@@ -266,6 +280,21 @@ mod tests {
             look(&mut places, "s3://backups", &[1, 2]);
             places.enter(KnownPlace::at("s3://backups"), &[1, 2].into(), now_ms);
             assert_eq!(former(&places), expected);
+        }
+    }
+
+    #[test]
+    fn bucket_of_an_earlier_release_counts_as_locked_until_it_is_seen() {
+        for (location, lock, expected) in [
+            ("s3://a", None, Some(1 + UNREAD_LOCK_MS)),
+            ("s3://a", Some(0), None),
+            ("/a", None, None),
+        ] {
+            let mut places = BackupPlaces::default();
+            places.add_last_point(location, 1, lock);
+            assert_eq!(places.former[0].end_of_locks_ms(), expected);
+            places.enter(KnownPlace::at(location), &[1].into(), 0);
+            assert!(places.former.is_empty());
         }
     }
 

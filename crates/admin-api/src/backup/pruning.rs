@@ -57,7 +57,8 @@ pub struct PruneOrder {
     pub points: Vec<u64>,
     /// Name of the newest point that gets the present retention in place of its own; `None` if no point does.
     pub shortens_through: Option<u64>,
-    /// Path or URL of a former place, whose points the store gives up in place of deleting any.
+    /// Path or URL of a former place, whose points the store gives up in place of deleting any. `points` then has the
+    /// newest point of each disk that is meant, or is empty for all that were there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub former_place: Option<String>,
 }

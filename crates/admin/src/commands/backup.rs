@@ -10,7 +10,7 @@ use cairn_admin_api::backup::{
 };
 use cairn_admin_api::status::{BackupGapKind, FindingKind, FullBackup};
 use cairn_admin_api::units::Time;
-use cairn_census::backup_places::BackupPlaces;
+use cairn_census::backup_places::{BackupPlaces, KnownPlace};
 use cairn_census::deletion::{Evidence, Hold, Item, StoreTime};
 use cairn_census::tiers::TierState;
 use cairn_cluster_client::WorkRecords;
@@ -322,7 +322,7 @@ pub(crate) async fn review_pruning(
 /// Passes an order to delete points to the node that writes the backup.
 pub(crate) async fn prune(admin: &Admin, order: PruneOrder) -> Result<(), ChangeError> {
     if let Some(location) = &order.former_place {
-        return forget_place(&admin.manager, location).await;
+        return forget_place(&admin.manager, location, &order.points).await;
     }
     let call = BackupCall::Prune(order);
     repeat_during_election(admin, || admin.manager.call_backup(&call)).await
@@ -340,12 +340,20 @@ pub(super) async fn remember_place(manager: &ClusterManager) -> Result<(), Chang
 }
 
 /// Gives up the points at a former place, unless they are locked. Needs no destination, and touches no place.
-async fn forget_place(manager: &ClusterManager, location: &str) -> Result<(), ChangeError> {
+async fn forget_place(
+    manager: &ClusterManager,
+    location: &str,
+    newest_points: &[u64],
+) -> Result<(), ChangeError> {
     let records = WorkRecords::new(manager.meta.clone());
     let mut known = BackupPlaces::load(&records).await?;
     places::assume_destination(&mut known, &query(manager).await);
-    let named = known.former.extract_if(.., |place| place.is_at(location));
-    let Some(locked_until_ms) = named.map(|place| place.locked_until_ms).max() else {
+    let is_named = |place: &mut KnownPlace| {
+        place.is_at(location)
+            && (newest_points.is_empty() || newest_points.contains(&place.newest_point))
+    };
+    let named: Vec<KnownPlace> = known.former.extract_if(.., is_named).collect();
+    let Some(locked_until_ms) = named.iter().map(KnownPlace::end_of_locks_ms).max() else {
         let reason = "the backup has no such former place: `cairn admin backup` lists them";
         return Err(ChangeError::NoSuch(reason.to_owned()));
     };
@@ -362,6 +370,11 @@ async fn forget_place(manager: &ClusterManager, location: &str) -> Result<(), Ch
         Hold::Unknown => ChangeError::Unavailable(
             "nothing was changed, because a metadata group does not reply".to_owned(),
         ),
+        _ if named.iter().any(|place| place.has_unread_locks) => ChangeError::Refused(format!(
+            "nothing was changed: the locks there were never read, so they count until {}. To have them read, make \
+             that place backup.destination once more",
+            Time(locked_until_ms.unwrap_or(0))
+        )),
         Hold::NotDue | Hold::Places(_) => ChangeError::Refused(format!(
             "nothing was changed: the points there are locked until {}",
             Time(locked_until_ms.unwrap_or(0))

@@ -18,7 +18,7 @@ pub(crate) struct LastPoint {
     id: PointId,
     /// Point from which the history of `id` has begun.
     parent: Option<PointId>,
-    /// End of the point's lock, for `BackupPlaces`.
+    /// End of the point's lock, for `BackupPlaces`: 0 without one, and `None` from earlier releases.
     locked_until_ms: Option<u64>,
 }
 
@@ -29,7 +29,7 @@ impl LastPoint {
             location: archive.location(),
             id: archive.id_of(point.number),
             parent: point.lineage.parent,
-            locked_until_ms: point.lock.until_ms,
+            locked_until_ms: Some(point.lock.until_ms.unwrap_or(0)),
         })?;
         let records = WorkRecords::new(meta.clone());
         let stored = records.put(LAST_POINT_RECORD, value.into()).await;

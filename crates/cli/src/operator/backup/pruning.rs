@@ -27,8 +27,8 @@ pub(super) struct ForgetArguments {
     #[arg(required_unless_present = "place", value_name = "POINT")]
     points: Vec<String>,
     /// Give up all points at this former backup.destination, so that they keep no archived object and no master key.
-    /// Its files are not touched.
-    #[arg(long, value_name = "PATH_OR_URL", conflicts_with = "points")]
+    /// Its files are not touched. Of several disks that were there, POINT chooses one by its newest point.
+    #[arg(long, value_name = "PATH_OR_URL")]
     place: Option<String>,
     #[command(flatten)]
     consent: Consent,
@@ -56,7 +56,7 @@ struct Report {
 
 pub(super) fn forget(cli: &Cli, arguments: &ForgetArguments) -> Result<ExitCode> {
     if let Some(location) = &arguments.place {
-        return forget_place(cli, location, arguments.consent);
+        return forget_place(cli, location, arguments);
     }
     let wanted = PruneRequest {
         forget: arguments.points.clone(),
@@ -94,10 +94,17 @@ pub(super) fn make_room(cli: &Cli, consent: Consent, timeout: Option<Duration>) 
     Ok(true)
 }
 
-fn forget_place(cli: &Cli, location: &str, consent: Consent) -> Result<ExitCode> {
+fn forget_place(cli: &Cli, location: &str, arguments: &ForgetArguments) -> Result<ExitCode> {
+    let ForgetArguments {
+        points, consent, ..
+    } = arguments;
+    let is_chosen = |number: u64| {
+        let names = [number.to_string(), Time(number).to_string()];
+        points.is_empty() || points.iter().any(|name| names.contains(name))
+    };
     let backup: Backup = request(async || cli.api.get(STATUS_PATH).await)?;
     let mut places = backup.former_places;
-    places.retain(|place| place.is_at(location));
+    places.retain(|place| place.is_at(location) && is_chosen(place.newest_point));
     ensure!(
         !places.is_empty(),
         "the backup has no such former place: `cairn admin backup` lists them"
@@ -114,8 +121,9 @@ fn forget_place(cli: &Cli, location: &str, consent: Consent) -> Result<ExitCode>
     if !consent.dry_run {
         consent.require(&outcome)?;
         let order = PruneOrder {
+            points: places.iter().map(|place| place.newest_point).collect(),
+            shortens_through: None,
             former_place: Some(location.to_owned()),
-            ..PruneOrder::default()
         };
         request(async || cli.api.post::<()>(PRUNE_PATH, &order).await)?;
         outcome = text("gave up");
