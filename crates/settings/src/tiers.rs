@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::units::counted;
+use cairn_census::history::History;
 use cairn_census::tiers::{TierContents, TierInventory, TierState, mapped_tiers};
 use cairn_cluster_client::topology::Layout;
 use cairn_config::store_wide::{Area, is_within};
@@ -121,6 +122,9 @@ impl Keeper {
     ) -> Result<(), ChangeError> {
         if let Some(contents) = inventory.tiers.get(tier) {
             let advice = match contents.further_copies {
+                _ if self.may_be_trial().await? => {
+                    ", which the original of this store may need too: first give the tier another url here"
+                }
                 0 => "",
                 _ => {
                     ": `cairn admin backup` shows the retention, and any former place that keeps them"
@@ -166,6 +170,9 @@ impl Keeper {
             counted(contents.sample.len() as u64, "object")
         );
         let present_place = match self.find_missing(record, tier, &missing).await {
+            Ok(lost) if lost.len() < missing.len() && self.may_be_trial().await? => {
+                "keeps them for the original of this store".to_owned()
+            }
             Ok(lost) if lost.len() < missing.len() => {
                 return Err(ChangeError::Refused(format!(
                     "nothing was changed, because {lack}: copy all objects from the present place first"
@@ -177,6 +184,12 @@ impl Keeper {
         Ok(Some(format!(
             "{lack}, and the present place {present_place}: their versions will count as lost"
         )))
+    }
+
+    /// Whether the store is an unpromoted copy, which must be able to leave the tiers of its original.
+    async fn may_be_trial(&self) -> Result<bool, ChangeError> {
+        let history = History::load(&self.storage.records()).await?;
+        Ok(history.may_be_trial())
     }
 
     /// Returns those of `copies` that a tier lacks at its place in `record`.

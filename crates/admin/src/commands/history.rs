@@ -3,12 +3,12 @@
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::ConsumerStatus;
 use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
+use cairn_census::tiers::mapped_tiers;
 use cairn_cluster_client::{Buckets, QueryError, Schedule, WorkRecords};
 use cairn_status::inspect::feeds;
 use cairn_types::namespace::feed::ConsumerKind;
 use cairn_types::namespace::{Control, QUIET_VERSION, Refusal};
 use cairn_types::settings::DocumentKind;
-use cairn_types::storage_class::ClassTarget;
 use serde::{Deserialize, Serialize};
 
 use super::{Admin, backup, restore};
@@ -46,7 +46,7 @@ pub struct Promotion {
     pub lifecycle_buckets: Vec<String>,
     /// Notifications, replication and imports.
     pub consumers: Vec<ConsumerStatus>,
-    /// Cold tiers to which storage classes are mapped.
+    /// Cold tiers that the settings have, or to which storage classes are mapped.
     pub tiers: Vec<String>,
     /// Place of the backup, unless that is on the store's own disks.
     pub backup: Option<String>,
@@ -55,6 +55,20 @@ pub struct Promotion {
     /// Time of a fresh mark of the store's original, which may therefore still run, in milliseconds since 1970.
     #[serde(default)]
     pub original_active_ms: Option<u64>,
+}
+
+impl Promotion {
+    /// Describes the effect on another copy that uses the same cold tiers; `None` without tiers.
+    pub fn effect_on_shared_tiers(&self) -> Option<String> {
+        (!self.tiers.is_empty()).then(|| {
+            format!(
+                "Any other copy that uses the tier {} loses the archived objects that are deleted here. To keep both \
+                 stores, give this one another place for each tier before its promotion, with \
+                 `cairn admin config set tiers.NAME.url=URL`.",
+                self.tiers.join(" or ")
+            )
+        })
+    }
 }
 
 /// Body of a request about a place.
@@ -91,13 +105,11 @@ pub(crate) async fn promote(
                 ConsumerKind::Journal | ConsumerKind::AccessLog
             )
         });
-    let targets = layout.topology().storage_classes.values();
-    let mut tiers: Vec<String> = targets
-        .filter_map(|target| match target {
-            ClassTarget::Tier(name) => Some(name.clone()),
-            ClassTarget::Pool(_) => None,
-        })
-        .collect();
+    // A tier that no class is mapped to may still have objects, which the original needs too.
+    let nodes = admin.settings.survey().await;
+    let configured = nodes.known().flat_map(|(_, view)| view.tiers.clone());
+    let mapped = mapped_tiers(&layout).into_iter().map(str::to_owned);
+    let mut tiers: Vec<String> = configured.chain(mapped).collect();
     tiers.sort();
     tiers.dedup();
     let backup = backup::show(admin).await?;

@@ -52,6 +52,9 @@ impl Text for Promotion {
             (false, false) => "Confirmed that this store is the real one. It runs:",
         };
         writeln!(f, "{heading}\n  {}", work.join("\n  "))?;
+        if let Some(effect) = self.effect_on_shared_tiers().filter(|_| self.was_quiet) {
+            writeln!(f, "{effect}")?;
+        }
         if let Some(other) = &self.displaced {
             writeln!(
                 f,

@@ -318,6 +318,7 @@ fn effects(promotion: &Promotion, source: Option<&str>) -> String {
             ));
         }
     }
+    lines.extend(promotion.effect_on_shared_tiers());
     if let Some(time_ms) = promotion.original_active_ms {
         lines.push(format!(
             "Warning: the original was in use at {}. If that was on another machine, make sure that it has stopped.",

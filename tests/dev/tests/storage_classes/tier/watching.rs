@@ -104,7 +104,8 @@ fn copies_stay_for_the_points_that_need_them_and_each_restore_looks_for_them() {
     eventually(server, || pair.copies() == needed);
     assert_eq!(run(server, "fsck", 0)["tiers"][0]["unreferenced_copies"], 2);
 
-    let output = restore_everything(server, 0);
+    let (output, copy) = restore_everything(server, 0);
+    assert_copy_can_leave_the_tier(server, &copy);
     assert!(output.contains("has the 2 archived versions"), "{output}");
     run(server, &format!("backup restore {BUCKET}"), 0);
     eventually(server, are_archived);
@@ -114,7 +115,7 @@ fn copies_stay_for_the_points_that_need_them_and_each_restore_looks_for_them() {
     }
 
     succeed(&pair.tier, object("DELETE", &needed[0]));
-    let output = restore_everything(server, 1);
+    let (output, _) = restore_everything(server, 1);
     assert!(output.contains("has lost 1 of 2 archived"), "{output}");
 
     for _ in 0..3 {
@@ -183,9 +184,9 @@ fn with_backup(scratch: &Scratch, options: Options) -> Options {
         .env("CAIRN_CLUSTER_MASTER_KEY_FILE", &key)
 }
 
-/// Restores the newest point into a new directory, and returns the output. Only the point has the tier's settings.
+/// Restores the newest point into a new directory, and returns the output with that. Only the point has the tier's settings.
 #[track_caller]
-fn restore_everything(server: &Server, exit_code: i32) -> String {
+fn restore_everything(server: &Server, exit_code: i32) -> (String, Scratch) {
     let scratch = Scratch::new("tier-restored");
     let mut environment = server.options().environment.clone();
     environment.retain(|(name, _)| !name.starts_with("CAIRN_TIERS"));
@@ -196,5 +197,24 @@ fn restore_everything(server: &Server, exit_code: i32) -> String {
     let ran = tool::run(&binary().unwrap(), configure, TIMEOUT);
     let output = ran.stderr + &ran.stdout;
     assert_eq!(ran.status.code(), Some(exit_code), "{output}");
-    output
+    (output, scratch)
+}
+
+/// Starts a restored copy beside its original, and gives it an empty place for the tier.
+fn assert_copy_can_leave_the_tier(original: &Server, scratch: &Scratch) {
+    let mut environment = original.options().environment.clone();
+    environment.retain(|(name, _)| !name.starts_with("CAIRN_TIERS"));
+    let copy = Server::start(&Options {
+        subcommand: "serve",
+        environment,
+        ..Options::new(scratch, scratch.disks(1))
+    });
+    run(&copy, "storage-class unset GLACIER", 0);
+    let planned = copy.admin(&["promote", "--dry-run"]).stdout;
+    assert!(planned.contains("uses the tier cold loses"), "{planned}");
+
+    let url = format!("tiers.cold.url=s3://{BUCKET}/own");
+    let refusal = copy.admin(&["config", "set", &url]).stderr;
+    assert!(refusal.contains("keeps them for the original"), "{refusal}");
+    run(&copy, &format!("config set {url} --yes"), 0);
 }
