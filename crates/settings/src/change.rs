@@ -116,20 +116,22 @@ impl Change {
         for (name, typed) in &self.set {
             let text = store_wide::parse(name, typed)?;
             let old = record.entries.get(name);
-            let unchanged = old.filter(|entry| entry.text.as_ref() == Some(&text));
+            let unchanged =
+                old.filter(|entry| entry.text.as_ref() == Some(&text) && entry.given_for.is_none());
             let entry = unchanged
                 .cloned()
                 .unwrap_or_else(|| Entry::new(text, false));
             next.entries.insert(name.clone(), entry);
         }
         next.resume(|section| self.touches(section));
-        let names = record.entries.keys().chain(next.entries.keys());
-        let changed = names.filter(|name| record.entries.get(*name) != next.entries.get(*name));
-        let changed: BTreeSet<String> = changed.cloned().collect();
         let mut stray = next.stray_secrets(record).into_iter();
         if let Some(stray) = stray.find(|stray| !self.set.contains_key(&stray.secret)) {
             return Err(stray.refusal(record));
         }
+        next.release_secrets();
+        let names = record.entries.keys().chain(next.entries.keys());
+        let changed = names.filter(|name| record.entries.get(*name) != next.entries.get(*name));
+        let changed: BTreeSet<String> = changed.cloned().collect();
         Ok((next, changed))
     }
 }

@@ -329,16 +329,20 @@ impl Keeper {
     }
 
     async fn apply_area(&self, area: Area, progress: &mut Progress) -> Result<(), String> {
-        let values = self.as_seen_here(&progress.record, area).values(area)?;
-        if progress.applied.get(&area) == Some(&values) {
-            return Ok(());
+        let seen = self.as_seen_here(&progress.record, area);
+        let values = seen.values(area)?;
+        if progress.applied.get(&area) != Some(&values) {
+            let config = self.config.with_area(area, &values);
+            let config = config.map_err(|error| error.to_string())?;
+            self.running.apply(area, config).await?;
+            tracing::info!(section = area.section(), "applied the store's settings");
+            progress.applied.insert(area, values);
         }
-        let config = self.config.with_area(area, &values);
-        let config = config.map_err(|error| error.to_string())?;
-        self.running.apply(area, config).await?;
-        tracing::info!(section = area.section(), "applied the store's settings");
-        progress.applied.insert(area, values);
-        Ok(())
+        // The pinned address of a bucket comes with keys of its own, so only a channel can lack its secret.
+        let withheld = seen
+            .describe_withheld(area)
+            .filter(|_| area == Area::Alerts);
+        withheld.map_or(Ok(()), Err)
     }
 
     /// Stores the pins of each area on which all metadata nodes agree.

@@ -1,6 +1,9 @@
 //! The rule that a secret belongs to its receiver: a new address gets no secret that was given for another. Does no I/O.
 
-use cairn_config::store_wide::{login_name_of, receivers_of};
+use std::collections::BTreeSet;
+
+use cairn_config::store_wide::{Area, login_name_of, receivers_of};
+use sha2::{Digest, Sha256};
 
 use crate::record::{Entry, Record};
 
@@ -15,7 +18,11 @@ pub(crate) struct StraySecret {
 impl Record {
     /// Returns the secrets of `before` that this record would send to another address.
     pub(crate) fn stray_secrets(&self, before: &Self) -> Vec<StraySecret> {
-        let names = self.entries.keys();
+        let sent = self
+            .entries
+            .iter()
+            .filter(|(_, entry)| entry.given_for.is_none());
+        let names = sent.map(|(name, _)| name);
         let kept = names.filter(|name| before.entries.contains_key(*name));
         let stray = |secret: &String| {
             let address = receivers_of(secret).find(|address| {
@@ -31,20 +38,62 @@ impl Record {
         kept.filter_map(stray).collect()
     }
 
-    /// Removes the stored secrets whose addresses have been changed by pins since `before`. A pinned secret stays,
-    /// because the same files name both.
-    pub(crate) fn drop_stray_secrets(&mut self, before: &Self) {
+    /// Withholds the stored secrets whose addresses have been changed by pins since `before`, until those addresses
+    /// return. A pinned secret stays in use, because the same files name both.
+    pub(crate) fn withhold_stray_secrets(&mut self, before: &Self) {
         for StraySecret { secret, .. } in self.stray_secrets(before) {
-            if self.pins(&secret) {
-                continue;
-            }
-            // A name without its secret would make the whole section invalid.
-            for name in login_name_of(&secret).into_iter().chain([secret]) {
-                if !self.pins(&name) {
-                    self.entries.remove(&name);
-                }
+            if let Some(entry) = self.entries.get_mut(&secret) {
+                entry.given_for = Some(before.hash_of_receiver(&secret));
             }
         }
+        self.release_secrets();
+    }
+
+    /// Ends the withholding of each secret that is pinned, or has its receiver again.
+    pub(crate) fn release_secrets(&mut self) {
+        let mut released = self.entries.clone();
+        for (name, entry) in &mut released {
+            let is_pinned = entry.is_pinned;
+            entry
+                .given_for
+                .take_if(|hash| is_pinned || *hash == self.hash_of_receiver(name));
+        }
+        self.entries = released;
+    }
+
+    /// Returns the withheld secrets, and the stored user names that would be invalid without them.
+    pub(crate) fn withheld(&self) -> BTreeSet<String> {
+        let secrets = self
+            .entries
+            .iter()
+            .filter(|(_, entry)| entry.given_for.is_some());
+        let with_login =
+            secrets.flat_map(|(name, _)| login_name_of(name).into_iter().chain([name.clone()]));
+        with_login.filter(|name| !self.pins(name)).collect()
+    }
+
+    /// Describes the first withheld secret of an area.
+    pub(crate) fn describe_withheld(&self, area: Area) -> Option<String> {
+        let mut entries = self.entries.iter();
+        let (secret, _) =
+            entries.find(|(name, entry)| area.has(name) && entry.given_for.is_some())?;
+        let address = receivers_of(secret).next()?;
+        Some(format!(
+            "{secret} is not used, because it was given for another {address}: put that address back, or set or unset \
+             the secret"
+        ))
+    }
+
+    /// Returns a hash of the addresses that a secret goes to. An address may be a secret itself.
+    fn hash_of_receiver(&self, secret: &str) -> String {
+        let mut hash = Sha256::new();
+        for name in receivers_of(secret).filter(|name| self.entries.contains_key(name)) {
+            // Each machine may keep a file at a path of its own.
+            let text = self.text(&name).filter(|_| !name.ends_with("_file"));
+            let text = text.unwrap_or_default().trim_end_matches('/');
+            hash.update(format!("{name}={text}\n"));
+        }
+        hex::encode(hash.finalize())
     }
 }
 

@@ -33,6 +33,10 @@ pub(crate) struct Entry {
     /// or on purpose, to keep a clone of the machine away from the original's tier.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_suspended: bool,
+    /// Hash of the address for which a stored secret was given, while the pins name another address or none. Such a
+    /// secret is kept but not used.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) given_for: Option<String>,
 }
 
 impl Entry {
@@ -42,6 +46,7 @@ impl Entry {
             sealed: None,
             is_pinned,
             is_suspended: false,
+            given_for: None,
         }
     }
 }
@@ -130,7 +135,7 @@ impl Record {
             }
             entry.is_pinned = true;
         }
-        self.drop_stray_secrets(&before);
+        self.withhold_stray_secrets(&before);
     }
 
     /// Removes the stored values of each section that is invalid with them, as with two kinds of keys. Its pins are valid
@@ -151,7 +156,7 @@ impl Record {
                 self.entries.retain(|name, entry| {
                     entry.is_pinned
                         || [RETENTION, KEEP].contains(&name.as_str())
-                        || section_of(name) != section
+                        || !values.contains_key(name)
                 });
             }
         }
@@ -236,11 +241,13 @@ impl Record {
             .collect()
     }
 
-    /// Returns the entries of an area, without those of suspended tiers.
+    /// Returns the entries of an area, without suspended tiers and withheld secrets.
     fn in_use(&self, area: Area) -> impl Iterator<Item = (&String, &Entry)> {
         let suspended = self.suspended_sections();
-        let entries = self.entries.iter();
-        entries.filter(move |(name, _)| area.has(name) && !suspended.contains(section_of(name)))
+        let withheld = self.withheld();
+        self.entries.iter().filter(move |(name, _)| {
+            area.has(name) && !suspended.contains(section_of(name)) && !withheld.contains(*name)
+        })
     }
 }
 
@@ -402,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn stored_login_does_not_follow_a_pinned_address() {
+    fn stored_login_does_not_follow_a_pinned_address_and_returns_with_its_own() {
         let login = [("alerts.smtp_user", "me"), ("alerts.smtp_password", "hush")];
         let old = ("alerts.smtp_url", "smtp://old.invalid");
         let new = (old.0, "smtp://new.invalid");
@@ -413,7 +420,15 @@ mod tests {
 
         record.release_pins(7);
         assert_eq!(on_node(&record, Area::Alerts, &[old]).len(), 3);
-        assert_eq!(on_node(&record, Area::Alerts, &[new]), values(&[new]));
+        record.adopt(Area::Alerts, &values(&[old]));
+        for pins in [&[][..], &[new]] {
+            record.adopt(Area::Alerts, &values(pins));
+            assert_eq!(on_node(&record, Area::Alerts, pins), values(pins));
+            assert!(record.describe_withheld(Area::Alerts).is_some());
+        }
+        record.adopt(Area::Alerts, &values(&[old]));
+        let expected = values(&[old, login[0], login[1]]);
+        assert_eq!(on_node(&record, Area::Alerts, &[old]), expected);
     }
 
     #[test]
