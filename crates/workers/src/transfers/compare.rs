@@ -137,8 +137,9 @@ impl Comparison<'_> {
         let unreferenced = count_unreferenced(&self.schedule, self.groups).await?;
         let mapped = self.tiers.iter().filter(|(_, tier)| tier.is_mapped);
         let mut listed: BTreeSet<String> = mapped.map(|(name, _)| name.clone()).collect();
-        listed.extend(unreferenced.into_keys());
         listed.retain(|name| self.buckets.contains_key(name));
+        // Such a tier fails if it is not configured, so that the status reports it.
+        listed.extend(unreferenced.into_keys());
         let mut start = Some(0);
         while let Some(first) = start {
             let mut window = Window::new(first, process::scaled(WINDOW_LEN));
