@@ -118,6 +118,13 @@ def test_webhook_keeps_its_name_and_shows_its_state(
     press(page, "Test")
     expect(refusal(page)).to_contain_text("enter “Token of chat” again")
 
+    page.goto("alert-settings")
+    page.get_by_label("Token of chat", exact=True).fill("hush")
+    theirs = ("alerts.webhooks.chat.url=" + webhook + "/theirs", "alerts.webhooks.chat.token=hush")
+    server.admin("config", "set", *theirs)
+    press(page, "Test")
+    agree(page, "would go to the present address")
+
     Receiver.token = "other"
     page.goto("alert-settings")
     press(page, "Test")

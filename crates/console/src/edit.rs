@@ -105,7 +105,10 @@ fn merge(name: &str, versions: [&Value; 3], conflicts: &mut Vec<Conflict>) -> Va
     let merged = match versions {
         [shown, typed, present] if typed == shown => Some(present.clone()),
         [shown, typed, present] if present == shown || present == typed => Some(typed.clone()),
-        [_, Value::Object(_), Value::Object(_)] => Some(merge_members(versions, conflicts)),
+        // One person's principals must not get another's actions, so a policy's only statement is merged as a whole.
+        [_, Value::Object(_), Value::Object(_)] if name != "Statement" => {
+            Some(merge_members(versions, conflicts))
+        }
         [Value::Null, Value::Array(typed), Value::Array(present)] => {
             merge_lists(&[], typed, present)
         }
@@ -222,6 +225,17 @@ mod tests {
         ] {
             assert_eq!(merged(&shown, typed, &present).1.len(), 1, "{present}");
         }
+    }
+
+    #[test]
+    fn two_changes_of_a_policy_with_one_statement_are_a_conflict() {
+        let [shown, typed, present] = [("ann", "get"), ("*", "get"), ("ann", "*")].map(
+            |(principal, action)| json!({"Statement": {"Principal": principal, "Action": action}}),
+        );
+        assert_eq!(
+            merged(&shown, &typed, &present),
+            (typed, vec!["Statement".to_owned()])
+        );
     }
 
     #[test]

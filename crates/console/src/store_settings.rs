@@ -51,7 +51,9 @@ async fn submit(context: &Context) -> Result<Response, PageError> {
     let inputs = Inputs::new(context, form, &report)?;
     let shown = edit::shown(context)?;
     let present = inputs.present();
-    let merge = Merge::new(&shown, &inputs.typed(context, &shown)?, &present);
+    let typed = inputs.typed(context, &shown)?;
+    let merge = Merge::new(&shown, &typed, &present);
+    inputs.require_known_receivers(context, &typed, &merge.document)?;
     let in_labels = |error: PageError| error.reworded(|line| inputs.in_labels(line));
     if context.is_checked("test") {
         let change = inputs::change(&present, &merge.document);

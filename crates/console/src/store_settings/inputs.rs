@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use cairn_admin::config::{Change, SettingRow, SettingsReport, Source};
-use cairn_config::store_wide::{self, Area, is_secret, is_within, section_of};
-use serde_json::Value;
+use cairn_config::store_wide::{self, Area, is_secret, is_within, receivers_of, section_of};
+use serde_json::{Value, json};
 
 use super::forms::{FORMATS, Form};
 use crate::edit::{self, Conflict};
@@ -116,6 +116,29 @@ impl Inputs {
         let removed: Vec<&str> = checked.map(Input::scope).collect();
         typed.retain(|name, _| !removed.iter().any(|scope| is_within(name, scope)));
         Ok(Value::Object(typed))
+    }
+
+    /// Requires a yes if a typed secret would go to an address that the form has not shown. `merged` has the values that
+    /// would apply.
+    pub(super) fn require_known_receivers(
+        &self,
+        context: &Context,
+        typed: &Value,
+        merged: &Value,
+    ) -> Result<(), PageError> {
+        let unseen = unseen_receivers(typed, merged);
+        if unseen.is_empty() {
+            return Ok(());
+        }
+        let addresses = unseen
+            .iter()
+            .map(|address| json!([address.name, address.present]));
+        let mut lines: Vec<_> = unseen
+            .iter()
+            .map(|address| self.describe(address))
+            .collect();
+        lines.push(words::secret_follows().to_owned());
+        context.require_yes(&json!({"receivers": Vec::from_iter(addresses)}), lines)
     }
 
     /// Returns the sentence for a conflict, with the field's label.
@@ -277,6 +300,19 @@ impl Input {
     }
 }
 
+/// Returns the addresses of the typed secrets that differ in `merged` from those in the submitted form.
+fn unseen_receivers(typed: &Value, merged: &Value) -> Vec<Conflict> {
+    let values = typed.as_object().into_iter().flatten();
+    let secrets = values.filter(|(name, value)| is_secret(name) && value.is_string());
+    let addresses = secrets.flat_map(|(name, _)| receivers_of(name));
+    let unseen = addresses.filter(|name| typed.get(name) != merged.get(name));
+    let with_value = |name: String| Conflict {
+        present: merged.get(&name).cloned().unwrap_or_default(),
+        name,
+    };
+    unseen.map(with_value).collect()
+}
+
 /// Returns the change that turns one document of the settings into another.
 pub(super) fn change(present: &Value, wanted: &Value) -> Change {
     let mut change = Change::default();
@@ -348,8 +384,6 @@ fn pin_note(row: &SettingRow) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
@@ -359,6 +393,20 @@ mod tests {
         let change = change(&present, &wanted);
         assert_eq!(json!(change.set), json!({"new-secret": "4", "added": "c"}));
         assert_eq!(change.unset, ["gone"]);
+    }
+
+    #[test]
+    fn only_a_typed_secret_minds_an_address_that_another_has_changed() {
+        for (password, address, count) in [
+            (json!("hush"), "b", 1),
+            (json!("hush"), "a", 0),
+            (json!(4), "b", 0),
+        ] {
+            let [typed, merged] = ["a", address].map(
+                |address| json!({"alerts.smtp_url": address, "alerts.smtp_password": password}),
+            );
+            assert_eq!(unseen_receivers(&typed, &merged).len(), count);
+        }
     }
 
     #[test]
