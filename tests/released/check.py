@@ -60,6 +60,9 @@ def corrected(value: Any, field: str = "") -> Any:
             return corrected_attributes(value)
         if value.get("StorageClass") == "GLACIER":
             value = value | {"Restore": 'ongoing-request="false"'}
+        # A header's time is recorded only if it differs from the listing's, which it did by the milliseconds.
+        if "head" in value and value["head"].get("LastModified") == corrected(value["modified"], "modified"):
+            value = value | {"head": without(value["head"], "LastModified")}
         if "upload" in value and value["key"] in UPLOADS_WITHOUT_ALGORITHM:
             value = value | {"parts": [without(part, "ChecksumCRC32") for part in value["parts"]]}
         return {name: corrected(item, name) for name, item in without(value, "DisplayName").items()}

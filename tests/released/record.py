@@ -50,7 +50,7 @@ def fill(store: Store, scratch: Path) -> Json:
     s3.put_object(Bucket=BUCKET, Key="locked", Body=body(17_000), **lock)
     upload, part = begin_upload(s3, "parts")
     s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [part]})
-    upload, _ = begin_upload(s3, "open")
+    upload, _ = begin_upload(s3, "unfinished")
     may = [
         ["writer", "get_object", {"Bucket": "owned", "Key": "é +&"}, "ok"],
         ["writer", "get_object", {"Bucket": BUCKET, "Key": "locked"}, "AccessDenied"],
