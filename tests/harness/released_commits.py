@@ -17,8 +17,8 @@ class Release:
 
 # The oldest release from which a cluster can be upgraded.
 FIRST = Release("7e8c088", metadata_format=1)
-PREVIOUS = Release("3ae1e2a", metadata_format=9)
-LATEST = Release("402f1a90", metadata_format=10)
+PREVIOUS = Release("402f1a90", metadata_format=10)
+LATEST = Release("a36d489c", metadata_format=11)
 LAST_TWO = (PREVIOUS, LATEST)
 
 
