@@ -285,6 +285,11 @@ impl Mode {
         matches!(self, Self::Dev | Self::DropIn)
     }
 
+    /// Whether other machines get the console's pages over plain HTTP, even if no setting has chosen that.
+    pub const fn serves_pages_without_tls(self) -> bool {
+        matches!(self, Self::Dev | Self::DropIn)
+    }
+
     /// Whether `AssumeRole` takes every ARN outside AWS's partitions for a placeholder, and so starts a session
     /// with the caller's own rights.
     pub const fn ignores_foreign_role_arns(self) -> bool {

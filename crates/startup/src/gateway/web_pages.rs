@@ -36,8 +36,7 @@ pub struct WebPages {
 impl WebPages {
     /// Adds the pages to `console`. Returns `None` if they are off.
     pub fn mount(config: &Config, console: &AdminListener) -> Option<Arc<Self>> {
-        // Only a server for tests takes secret keys in the clear by default, here as in HTTP Basic authentication.
-        let guards_plain_http = !config.mode().accepts_basic_without_tls_by_default();
+        let guards_plain_http = !config.mode().serves_pages_without_tls();
         config.console.pages.then(|| {
             let pages = Arc::new(Self {
                 proxies: trusted_proxies(&config.s3),

@@ -34,7 +34,8 @@ const TABLE: &[Row] = table! {
         reads_aliases
         allows_purging_buckets
         accepts_customer_keys_without_tls_by_default
-        accepts_basic_without_tls_by_default;
+        accepts_basic_without_tls_by_default
+        serves_pages_without_tls;
     [DropIn]:
         owns_shared_variables
         reads_minio_webhooks
