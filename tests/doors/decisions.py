@@ -11,7 +11,7 @@ from door import Door, Entry, Need
 from entries import s3
 from store import ACCOUNT, KMS_KEY, MANAGER, Statement, Store, allow, deny, unique
 from table import DOORS, PLAIN_CALLS
-from visit import Visit, naming, passes
+from visit import NOTE, Visit, naming, passes
 
 USER = Need.SIGNATURE | Need.PERMANENT_KEY | Need.PLAIN_KEY | Need.IDENTITY_POLICY | Need.END_OF_RIGHT
 KEY_ARN = f"arn:aws:kms:us-east-1:{ACCOUNT}:key/{KMS_KEY}"
@@ -275,6 +275,20 @@ def check_preflight(store: Store) -> Iterator[str]:
     replies = [visit.client.request("OPTIONS", visit.path(key), None, headers).send() for key in keys]
     if len({(reply.status, tuple(reply.headers), reply.body) for reply in replies}) > 1:
         yield "a preflight reveals whether an object exists"
+
+
+def check_listed_metadata(store: Store) -> Iterator[str]:
+    """Neither a link for a listing nor a right that depends on the listing's prefix reveals metadata."""
+    visit = Visit(store)
+    visit.create_bucket()
+    visit.stock()
+    link = store.root.version_2_link(f"{visit.name}/")
+    if NOTE.encode() in link._replace(target=f"{link.target}&list-type=2&metadata=true").send().body:
+        yield "the holder of a link gets the metadata"
+    rights = allow("s3:ListBucket s3:GetObject", StringLike={"s3:prefix": f"{visit.source_folder}*"})
+    visit.keys = store.add_user(visit.name, rights)
+    if passes(s3.listed_metadata(visit)):
+        yield "a condition on the prefix opens the metadata"
 
 
 def check_log_target(store: Store) -> Iterator[str]:

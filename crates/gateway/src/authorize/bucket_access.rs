@@ -616,6 +616,12 @@ impl BucketAccess {
         if let Some(effective) = effective {
             conditions.to_mut().overlay(&effective);
         }
+        if check.key.is_some() && self.caller.is_listing() {
+            // A row is decided like a request for its object, which lacks these keys.
+            for key in ["s3:prefix", "s3:delimiter", "s3:max-keys"] {
+                conditions.to_mut().remove(key);
+            }
+        }
         if check.action == Operation::PutBucketTagging.row().action {
             // The request replaces or removes all tags that the bucket has.
             for (key, _) in &rules.tags {

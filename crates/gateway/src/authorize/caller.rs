@@ -300,6 +300,14 @@ impl RequestCaller {
         matches!(self.request, Some((_, Operation::DeleteObjects)))
     }
 
+    /// Whether the request is a listing that can show the metadata of its objects.
+    pub(super) const fn is_listing(&self) -> bool {
+        matches!(
+            self.request,
+            Some((_, Operation::ListObjectsV2 | Operation::ListObjectVersions))
+        )
+    }
+
     /// Decides within the budget of the request.
     pub(super) fn decide(&self, request: &IamRequest<'_>) -> Decision {
         let available = self.budget.left();

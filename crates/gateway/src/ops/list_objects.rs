@@ -5,6 +5,7 @@ use std::sync::Arc;
 use cairn_cluster_client::Indexed;
 use cairn_cluster_client::objects::ObjectPage;
 use cairn_engine::Engine;
+use cairn_s3::auth::SignatureVersion;
 use cairn_s3::input::{ListObjectsInput, ListObjectsV2Input};
 use cairn_s3::output::{ListObjectsOutput, ListObjectsV2Output, ListedMetadata, Owners};
 use cairn_types::name::ObjectKey;
@@ -77,6 +78,11 @@ pub(super) async fn listed_metadata<T: Sync>(
     name: fn(&T) -> (&ObjectKey, Option<NamedVersion>),
 ) -> Result<Vec<ListedMetadata>, ApiError> {
     if rows.is_empty() || context.route.query.get("metadata") != Some("true") {
+        return Ok(Vec::new());
+    }
+    // Version 2 does not sign the parameter, so the holder of a link for a listing could add it.
+    let signature = context.verified.signature_method();
+    if signature.is_some_and(|method| method.version == SignatureVersion::Two) {
         return Ok(Vec::new());
     }
     let access = context.bucket_access()?;
