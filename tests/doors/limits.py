@@ -12,7 +12,7 @@ from itertools import product
 from pathlib import Path
 
 from api_server import ACCESSES, BUCKETS
-from client import ANONYMOUS, Browser, Client, Request, content_md5
+from client import ANONYMOUS, TIMEOUT_SECONDS, Browser, Client, Request, content_md5
 from controller import running
 from entries import s3
 from store import ACCOUNT, Outside, Store, allow, deny, policy, unique
@@ -35,6 +35,8 @@ def check_limits(home: Path, outside: Outside) -> Iterator[str]:
     with Store(home, outside) as store:
         yield from check_doors_of_owner(store)
         yield from check_visitors(store)
+        yield from check_batches(store)
+        yield from check_waiting_uploads(store)
         yield from check_account(store)
         yield from check_namespace(store)
         yield from check_ways(store)
@@ -258,3 +260,43 @@ def check_visitors(store: Store) -> Iterator[str]:
             refusals += is_slowed_down(root.request("GET", private))
         if refusals > 2:
             yield f"the owner's requests to another bucket are refused {refusals} times of 8"
+
+
+def check_batches(store: Store) -> Iterator[str]:
+    """Batches that have all been admitted do not add up beyond a limit, and a raised limit ends their debt."""
+    root, visit, _ = add_team(store)
+    quota = partial(store.admin, "bucket", "quota", visit.name)
+    quota("--requests-per-second=5")
+    root.request("HEAD", visit.name).send()
+    batch = root.request("POST", visit.name, {"delete": ""}, content_md5(DELETIONS), DELETIONS)
+    with visit.held, selectors.DefaultSelector() as selector:
+        for connection in [visit.hold(batch) for _ in range(2)]:
+            selector.register(connection.sock, selectors.EVENT_READ)
+        ((first, _), *_) = selector.select(TIMEOUT_SECONDS)
+        if not first.fileobj.recv(12).endswith(b"503"):
+            yield "a second batch is carried out while the first is in debt"
+        quota("--requests-per-second=1000")
+        root.request("HEAD", visit.name).send()
+        if is_slowed_down(root.request("GET", visit.path(visit.source))):
+            yield "the debt outlasts a raised limit"
+
+
+def check_waiting_uploads(store: Store) -> Iterator[str]:
+    """Uploads that wait for a slow bucket leave the bytes of its owner to the other buckets."""
+    root, visit, quota = add_team(store)
+    other = f"{visit.name}-other"
+    root.request("PUT", other).send()
+    quota("--bytes-per-second=1MiB")
+    store.admin("bucket", "quota", visit.name, "--bytes-per-second=10KiB")
+    root.request("HEAD", visit.name).send()
+    upload = root.request("PUT", visit.path("large"), body=bytes(8 << 20))
+    with visit.held:
+        # The owner's limit may apply only from the second round on.
+        for _ in range(2):
+            for _ in range(10):
+                visit.hold(upload, 0)
+            started = time.monotonic()
+            root.request("PUT", f"{other}/a", body=bytes(1 << 20)).send()
+            if (seconds := time.monotonic() - started) > 20:
+                yield f"an upload of a second's worth to another bucket takes {seconds:.0f} s"
+            time.sleep(1)

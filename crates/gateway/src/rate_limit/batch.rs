@@ -11,7 +11,7 @@ use cairn_runtime::phases::{self, Phase};
 use cairn_runtime::timer_now;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::limiter::{RateError, RateLimiter};
+use super::limiter::{DEBT_GRACE, RateError, RateLimiter};
 use super::rates::{Rates, Subject};
 
 /// Maximum wait of a batch, which is within the timeout of its client.
@@ -33,7 +33,7 @@ impl Batch {
     /// Admits the work of `count` requests. Returns `None` if no limit on requests applies.
     ///
     /// # Errors
-    /// Earlier batches have borrowed all that they may, or the leader of the root group does not reply.
+    /// An earlier batch is still waiting for its tokens, or the leader of the root group does not reply.
     pub(super) async fn admit(
         limiter: &RateLimiter,
         rates: &Rates,
@@ -77,9 +77,16 @@ impl Batch {
             let step = left.min(rate);
             left -= step;
             for (subject, rate) in &self.higher_limits {
-                if let Ok(Some(wait)) = self.limiter.borrow_tokens(subject, *rate, step).await {
-                    sleep(wait).await;
-                }
+                self.charge_step(subject, *rate, step).await;
+            }
+        }
+    }
+
+    async fn charge_step(&self, subject: &Subject, rate: NonZeroU32, count: u64) {
+        while let Ok(borrowed) = self.limiter.borrow_tokens(subject, rate, count).await {
+            sleep(borrowed.unwrap_or(DEBT_GRACE)).await;
+            if borrowed.is_some() {
+                return;
             }
         }
     }

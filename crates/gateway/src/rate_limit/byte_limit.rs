@@ -43,7 +43,7 @@ impl ByteLimit {
     pub(super) fn new(meta: MetaClient, subject: Subject, rate: NonZeroU64) -> Self {
         Self {
             meta,
-            name: format!("bytes/{}", subject.name()),
+            name: format!("bytes/{}", subject.name(rate)),
             subject,
             rate,
             spare: AtomicU64::new(0),
@@ -75,20 +75,18 @@ impl ByteLimit {
         }
     }
 
-    /// Waits for the tokens of `len` bytes, after the uploads that came before. A single slice does not queue, so that
-    /// small requests need not wait for large ones. Returns the result of `UploadQueue::wait`. Cancel safe.
-    pub(super) async fn take_in_turn(&self, len: u64, attempt: usize) -> Option<u64> {
-        if len <= self.slice_len() {
-            self.take(len).await;
-            return Some(len);
-        }
-        let step_len = (QUEUE_WEIGHT * self.slice_len()).min(self.rate.get());
-        let reserve = |len| self.reserve(len);
-        self.uploads.wait(len, attempt, step_len, reserve).await
+    /// Returns the queue of the uploads whose lowest limit this is.
+    pub(super) const fn uploads(&self) -> &UploadQueue {
+        &self.uploads
+    }
+
+    /// Returns the most bytes that the queue of uploads may take at a time.
+    pub(super) fn step_len(&self) -> u64 {
+        (QUEUE_WEIGHT * self.slice_len()).min(self.rate.get())
     }
 
     /// Takes `len` tokens, at most one second's worth, and returns the time until they are due.
-    async fn reserve(&self, len: u64) -> Duration {
+    pub(super) async fn reserve(&self, len: u64) -> Duration {
         let take_spare = |spare: u64| spare.checked_sub(len);
         let taken = (self.spare).try_update(Ordering::SeqCst, Ordering::SeqCst, take_spare);
         match taken {

@@ -51,6 +51,9 @@ pub(super) const SPARE_DIVISOR: u32 = 50;
 /// one batch from blocking an account with a low rate for many minutes.
 const DEBT_MAX: Duration = Duration::from_secs(30);
 
+/// Debt from which no further requests are borrowed. Each batch could otherwise exceed `DEBT_MAX` for free.
+pub(super) const DEBT_GRACE: Duration = Duration::from_secs(2);
+
 /// Maximum number of limits for which a gateway keeps spare tokens.
 const LIMITS_MAX: usize = 10_000;
 
@@ -188,7 +191,7 @@ impl RateLimiter {
                 // The request takes nothing from the later limits, whose owners it would otherwise crowd out.
                 (_, RateClass::Administration) => {
                     let _delayed = phases::wait(Phase::Client);
-                    let name = subject.name();
+                    let name = subject.name(rate.into());
                     Box::pin(self.shared.reserve.wait(&name, signer, client)).await;
                     break;
                 }
@@ -200,7 +203,7 @@ impl RateLimiter {
     }
 
     /// Takes the tokens of up to `count` requests, also if they do not exist yet. Returns the time until they are due;
-    /// `None` if the debt is at its maximum.
+    /// `None` if the limit is already in debt.
     ///
     /// # Errors
     /// The leader of the root group does not reply.
@@ -213,14 +216,14 @@ impl RateLimiter {
         let clock = self.shared.meta.clock();
         let lock = self.shared.tokens_of(subject, rate);
         let mut tokens = lock.lock().await;
-        if tokens.next_call_at >= clock.monotonic() + DEBT_MAX {
+        if tokens.next_call_at >= clock.monotonic() + DEBT_GRACE {
             return Ok(None);
         }
         let meta = self
             .shared
             .meta
             .with_deadline(clock.monotonic() + TOKEN_TIMEOUT);
-        let name = subject.name();
+        let name = subject.name(rate.into());
         let mut wait = Duration::ZERO;
         // The leader lends one second's worth at a time.
         while count > 0 && wait < DEBT_MAX {
@@ -293,7 +296,9 @@ impl SharedLimiter {
         let wanted = waiting.max(1).saturating_add(rate.get() / SPARE_DIVISOR);
         if tokens.count == 0 && clock.monotonic() >= tokens.next_call_at {
             let meta = self.meta.with_deadline(deadline);
-            let (granted, wait) = meta.take_tokens(&subject.name(), rate, wanted).await?;
+            let (granted, wait) = meta
+                .take_tokens(&subject.name(rate.into()), rate, wanted)
+                .await?;
             tokens.count = granted;
             if granted < wanted {
                 tokens.next_call_at = clock.monotonic() + wait.max(EMPTY_INTERVAL);

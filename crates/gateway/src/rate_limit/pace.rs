@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_runtime::Mutex;
@@ -42,6 +43,29 @@ impl Pace {
 
     pub(super) fn limits(&self) -> &[Arc<ByteLimit>] {
         &self.limits
+    }
+
+    /// Returns the limit with the lowest rate.
+    pub(super) fn lowest_limit(&self) -> &ByteLimit {
+        let lowest = self.limits.iter().min_by_key(|limit| limit.slice_len());
+        lowest.expect("a pace has a limit")
+    }
+
+    /// Waits for the tokens of `len` bytes in the queue of the lowest limit, and returns the result of
+    /// `UploadQueue::wait`. Only the upload whose turn it is takes tokens from the other limits, so that uploads which
+    /// wait for a slow bucket use up nothing of its owner. A single slice does not queue, so that small requests need not
+    /// wait for large ones. Cancel safe.
+    pub(super) async fn take_in_turn(&self, len: u64, attempt: usize) -> Option<u64> {
+        let lowest = self.lowest_limit();
+        if len <= lowest.slice_len() {
+            take(Arc::clone(&self.limits), len).await;
+            return Some(len);
+        }
+        let reserve_step = |len| reserve(Arc::clone(&self.limits), len);
+        let uploads = lowest.uploads();
+        uploads
+            .wait(len, attempt, lowest.step_len(), reserve_step)
+            .await
     }
 
     /// Lets `paid_len` bytes of a body of `len` bytes pass at once: some at its start, and the others at its end.
@@ -127,4 +151,10 @@ impl std::fmt::Debug for Pace {
 async fn take(limits: Arc<[Arc<ByteLimit>]>, len: u64) {
     let _paced = phases::wait(Phase::Client);
     join_all(limits.iter().map(|limit| limit.take(len))).await;
+}
+
+/// Takes `len` tokens of each limit, and returns the time until all are due.
+async fn reserve(limits: Arc<[Arc<ByteLimit>]>, len: u64) -> Duration {
+    let waits = join_all(limits.iter().map(|limit| limit.reserve(len))).await;
+    waits.into_iter().max().unwrap_or_default()
 }

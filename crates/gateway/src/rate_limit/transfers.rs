@@ -3,11 +3,9 @@
 use std::pin::pin;
 
 use cairn_runtime::phases::{self, Phase};
-use futures::future::try_join_all;
 use http::HeaderMap;
 use http_body::Body;
 
-use super::byte_limit::ByteLimit;
 use super::{Pace, RateClass, Rates};
 use crate::Gateway;
 use crate::api_error::ApiError;
@@ -116,21 +114,14 @@ impl Gateway {
         Ok(Some(pace))
     }
 
-    /// Waits for `len` tokens in the queue of each limit, and returns the number that all have given. Cancel safe.
+    /// Waits for the turn of `len` bytes, and returns the number of tokens that were taken. Cancel safe.
     async fn queue(&self, pace: &Pace, len: u64, attempt: usize) -> Result<u64, ApiError> {
         let _queued = phases::wait(Phase::Client);
-        let mut turns = Vec::new();
-        for limit in pace.limits() {
-            turns.push(self.queue_at(limit, len, attempt));
-        }
-        Ok(try_join_all(turns).await?.into_iter().fold(len, u64::min))
-    }
-
-    async fn queue_at(&self, limit: &ByteLimit, len: u64, attempt: usize) -> Result<u64, ApiError> {
-        match limit.take_in_turn(len, attempt).await {
-            Some(taken) => Ok(taken),
-            None => Err(self.limits.reject(limit.subject()).await.into()),
-        }
+        let Some(taken) = pace.take_in_turn(len, attempt).await else {
+            let subject = pace.lowest_limit().subject();
+            return Err(self.limits.reject(subject).await.into());
+        };
+        Ok(taken)
     }
 }
 
