@@ -3,7 +3,7 @@
 use cairn_lifecycle::Day;
 use serde::{Deserialize, Serialize};
 
-use crate::{ConfigError, Period};
+use crate::{Config, ConfigError, Environment, Period};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -32,6 +32,42 @@ impl LifecycleSection {
                 "lifecycle.day",
                 format!("must be 100ms to 1d, not {}", self.day),
             )),
+        }
+    }
+}
+
+impl Config {
+    /// Refuses a short `lifecycle.day` for `cairn serve` and the roles of a cluster, where it would delete real objects
+    /// early. The project's own tests of these lift the check with `CAIRN_TEST_SHORT_DAYS`.
+    ///
+    /// # Errors
+    /// When the day is shortened.
+    pub fn require_real_days(&self, environment: &Environment) -> Result<(), ConfigError> {
+        if self.lifecycle.day() == Day::REAL || environment.get("TEST_SHORT_DAYS").is_some() {
+            return Ok(());
+        }
+        let reason =
+            "is for tests, because it deletes objects early: remove it, or use `cairn dev`";
+        Err(self.invalid("lifecycle.day", reason))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_day_is_refused_outside_the_tests_of_the_project() {
+        let short = ("CAIRN_LIFECYCLE_DAY", "1s");
+        for (variables, is_accepted) in [
+            (&[("CAIRN_LIFECYCLE_DAY", "1d")][..], true),
+            (&[short], false),
+            (&[short, ("CAIRN_TEST_SHORT_DAYS", "1")], true),
+        ] {
+            let environment = Environment::from_pairs(variables);
+            let config = Config::load(None, &environment).unwrap();
+            let checked = config.require_real_days(&environment);
+            assert_eq!(checked.is_ok(), is_accepted, "{variables:?}");
         }
     }
 }

@@ -99,7 +99,7 @@ struct SharedProbe(Arc<Mutex<Probe>>);
 pub(crate) fn run(role: Role, file: Option<&Path>) -> Result<()> {
     let environment = Environment::of_process()?;
     let config = Config::load(file, &environment)?;
-    settings::require_real_days(&config, &environment)?;
+    config.require_real_days(&environment)?;
     let setup = RoleSetup::new(role, config, &environment)?;
     settings::start_logging(&setup.config, &environment)?;
     cairn_startup::system::polling::configure(&environment)?;

@@ -59,7 +59,7 @@ use crate::restore;
 pub fn serve(arguments: &ServerArguments) -> Result<()> {
     let environment = Environment::of_process()?;
     let mut config = configure::load_for_serve(arguments, &environment)?;
-    settings::require_real_days(&config, &environment)?;
+    config.require_real_days(&environment)?;
     if arguments.for_recovery {
         for_recovery::prepare(&mut config);
     }

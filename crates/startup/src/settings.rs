@@ -13,7 +13,6 @@ use cairn_config::{Aliases, BUDGET_BYTES_MIN, Config, ConfigError, Environment, 
 use cairn_engine::ReduceLimits;
 use cairn_events::NotifierConfig;
 use cairn_identity::Limits;
-use cairn_lifecycle::Day;
 use cairn_policy::SecretKey;
 use cairn_remote::AddressGuard;
 use cairn_request_log::AccessLogConfig;
@@ -41,19 +40,6 @@ pub fn add_webhooks(config: &mut Config, aliases: &Aliases) {
         let opened = Targets::new(target, &SystemClock::shared());
         opened.map(drop).map_err(|error| error.to_string())
     });
-}
-
-/// Refuses a short `lifecycle.day` for `cairn serve` and the roles of a cluster, where it would delete real objects
-/// early. The project's own tests of these lift the check with `CAIRN_TEST_SHORT_DAYS`.
-///
-/// # Errors
-/// When the day is shortened.
-pub fn require_real_days(config: &Config, environment: &Environment) -> Result<(), ConfigError> {
-    if config.lifecycle.day() == Day::REAL || environment.get("TEST_SHORT_DAYS").is_some() {
-        return Ok(());
-    }
-    let reason = "is for tests, because it deletes objects early: remove it, or use `cairn dev`";
-    Err(config.invalid("lifecycle.day", reason))
 }
 
 /// Returns the clients that may read `/metrics`. Blocks.
@@ -158,20 +144,5 @@ mod tests {
         );
         assert_eq!(config.engine.small_limit_bytes, engine.narrow_len_max);
         assert_eq!(config.engine.spool_directory, engine.spool_directory);
-    }
-
-    #[test]
-    fn short_day_is_refused_outside_the_tests_of_the_project() {
-        let short = ("CAIRN_LIFECYCLE_DAY", "1s");
-        for (variables, is_accepted) in [
-            (&[("CAIRN_LIFECYCLE_DAY", "1d")][..], true),
-            (&[short], false),
-            (&[short, ("CAIRN_TEST_SHORT_DAYS", "1")], true),
-        ] {
-            let environment = Environment::from_pairs(variables);
-            let config = Config::load(None, &environment).unwrap();
-            let checked = require_real_days(&config, &environment);
-            assert_eq!(checked.is_ok(), is_accepted, "{variables:?}");
-        }
     }
 }

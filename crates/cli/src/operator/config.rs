@@ -212,17 +212,22 @@ fn read_values(
 
 /// Makes the checks of a start that need neither keys nor directories.
 fn check(file: &Path) -> Result<CheckedFile> {
-    let mut config = Config::load(Some(file), &Environment::of_process()?)?;
+    let environment = Environment::of_process()?;
+    let mut config = Config::load(Some(file), &environment)?;
     let mut warnings = Vec::new();
     if config.cluster.members.is_empty() {
         // Only `cairn dev` takes the settings for tests.
         if let Err(error) = config.set_mode(Mode::Serve) {
             warnings.push(error.to_string());
         }
+        if let Err(error) = config.require_real_days(&environment) {
+            warnings.push(error.to_string());
+        }
         warnings.extend(config.check_one_server()?.iter().map(ToString::to_string));
     } else {
         config.members()?;
         config.pool_profile()?;
+        config.require_real_days(&environment)?;
     }
     let pins = config.pins();
     for (name, pin) in pins.iter().filter(|(name, _)| name.ends_with("_file")) {

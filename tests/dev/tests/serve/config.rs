@@ -165,4 +165,7 @@ fn tier_remote_and_target_are_tried_and_usable_at_once() {
     assert_refused(&server, &check, "line 2");
     fs::write(&file, "[backup]\nretention = '30d'").unwrap();
     assert_eq!(run(&server, &check, 0)["pinned"][0], "backup.retention");
+    fs::write(&file, "[lifecycle]\nday = '10s'").unwrap();
+    let warning = run(&server, &check, 0)["warnings"][0].to_string();
+    assert!(warning.contains("lifecycle.day"), "{warning}");
 }
