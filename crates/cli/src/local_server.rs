@@ -181,7 +181,7 @@ pub fn s3_url(config: &Config, s3: SocketAddr) -> String {
     }
 }
 
-/// Returns the URL for browsers of a console that listens on `console`. Blocks.
+/// Returns the URL for browsers of a console that listens on `console`, with a remark if no browser can use it. Blocks.
 pub fn console_url(config: &Config, console: SocketAddr) -> String {
     let certificate = &config.s3.tls_certificate_file;
     let name = certified_name(certificate).filter(|_| !console.ip().is_loopback());
@@ -189,6 +189,17 @@ pub fn console_url(config: &Config, console: SocketAddr) -> String {
         (Some(url), _) => url.to_string(),
         (None, _) if !config.console.pages => format!("http://{}", external_address(console)),
         (None, Some(name)) => config.s3.url(format_args!("{name}:{}", console.port())),
+        (None, None)
+            if certificate.as_os_str().is_empty() && !config.mode().serves_pages_without_tls() =>
+        {
+            let address = local_address(console);
+            let remark = if address.ip().is_loopback() {
+                ""
+            } else {
+                " (needs HTTPS or console.public_url)"
+            };
+            format!("http://{address}{remark}")
+        }
         (None, None) => config.s3.url(external_address(console)),
     }
 }
@@ -247,5 +258,12 @@ mod tests {
         assert_eq!(first_own_address(loopback), None);
         let found = first_own_address(&format!("{loopback}{bridge}"));
         assert_eq!(found, Some(Ipv4Addr::new(172, 17, 0, 2)));
+    }
+
+    #[test]
+    fn console_without_tls_is_announced_at_an_address_that_gets_pages() {
+        let url = |address: &str| console_url(&Config::default(), address.parse().unwrap());
+        assert_eq!(url("0.0.0.0:9001"), "http://127.0.0.1:9001");
+        assert!(url("10.0.0.7:9001").contains("needs HTTPS"));
     }
 }

@@ -34,7 +34,7 @@ impl MetricsAccess {
         match self {
             Self::Local if !is_local(headers, peer) => Some(text(
                 StatusCode::FORBIDDEN,
-                "only this machine may read the metrics: for others, set console.metrics_token_file and send its token\n",
+                "the metrics are open only at the loopback address: for other clients, set console.metrics_token_file and send its token\n",
             )),
             Self::Token(token) if !has_token(headers, token) => {
                 let mut refusal = text(

@@ -15,7 +15,7 @@ pub(crate) struct Consent {
     /// Only show what would happen.
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Go on without a confirmation. Without a terminal, the command needs this.
+    /// Go on without a confirmation. Without a terminal, this replaces the answer wherever one is needed.
     #[arg(long, conflicts_with = "dry_run")]
     pub(super) yes: bool,
 }
