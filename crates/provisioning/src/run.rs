@@ -109,21 +109,6 @@ async fn apply_plan(
     Ok(missing.into_result())
 }
 
-/// Returns the losses that a plan would still cause, as the inner error. Changes nothing.
-async fn review_plan(
-    plan: &Plan,
-    admin: &AccessAdmin,
-) -> Result<Result<(), MissingConsent>, ChangeError> {
-    let mut missing = MissingConsent(Vec::new());
-    for entry in &plan.declarations {
-        missing.add(
-            entry,
-            &review(admin, entry, timer_now() + COUNT_TIMEOUT).await?,
-        );
-    }
-    Ok(missing.into_result())
-}
-
 /// Repeats a step while the metadata nodes are unavailable, at most `attempts` times in total.
 async fn retry<T, F>(mut attempts: u32, step: impl Fn() -> F) -> Result<T, ChangeError>
 where

@@ -210,7 +210,7 @@ async fn reload_on_hangups(
                 Some(()) => provisioner.reload(&admin.access).await,
                 None => break,
             },
-            () = provisioner.wait_for_consent(&admin.access) => {}
+            () = provisioner.wait_until_matched(&admin.access) => {}
         }
     }
     Ok(())

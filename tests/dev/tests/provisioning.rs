@@ -327,6 +327,8 @@ fn dry_run_shows_each_change_with_the_objects_that_are_due_and_makes_none() {
         &["updated bucket photos", unmatched],
     );
     assert_contains(&store.admin(&["provision", &path]), &["up to date"]);
+    store.admin(&["bucket", "expire", "photos/logs", "--days", "9999"]);
+    assert_contains(&dry_run().stdout, &["rules that no file has set"]);
     assert_contains(&store.provision("# Nothing yet.\n"), &["has no entries"]);
 }
 
@@ -415,10 +417,10 @@ fn lower_protection_of_a_bucket_with_objects_needs_consent() {
                   Action: 's3:GetObject', Resource: 'arn:aws:s3:::site/*'}]}";
     let file = format!(
         "buckets: [{{name: site, versioning: true, policy: {denial}}},\n  \
-         {{name: vault, policy: public, lock: {{mode: compliance, days: 2}}}}]"
+         {{name: open, policy: download}}, {{name: vault, policy: public, lock: {{mode: compliance, days: 2}}}}]"
     );
     let store = Store::start(&provisioned(options.clone(), &file));
-    for bucket in ["site", "vault"] {
+    for bucket in ["site", "open", "vault"] {
         let put = Request::key("PUT", bucket, "a").header("content-md5", md5_base64(b""));
         assert_eq!(store.send(put).0, 200);
     }
@@ -443,12 +445,15 @@ fn lower_protection_of_a_bucket_with_objects_needs_consent() {
         assert_eq!(losses.map_or(0, Vec::len), count, "{entry}: {previews}");
     }
 
-    let file = "buckets: [{name: site, versioning: false, policy: none}, {name: vault, lock: true}, other]";
+    let file = "buckets: [{name: site, versioning: false, policy: none}, {name: vault, lock: true}, \
+                {name: open, policy: public}, other]";
     write(&options, "store.yaml", file);
     store.reload("bucket vault: new objects get a weaker");
     let is_closed = || exchange(options.s3, Request::new("GET", "/site/a")).status == 403;
     assert!(wait::until(STEP_TIMEOUT, is_closed));
     assert_contains(&store.setting("site", "policy").1, &["Deny"]);
+    let status = |method| exchange(options.s3, Request::new(method, "/open/a")).status;
+    assert_eq!((status("GET"), status("PUT")), (200, 403));
     let is_reported = || {
         let status = store.server.admin(&["status", "--json"]).stdout;
         status.contains("provisioning-incomplete")

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cairn_admin_api::units::counted;
 use cairn_cluster_client::Objects;
-use cairn_lifecycle::{Configuration, Day, Trigger};
+use cairn_lifecycle::{Configuration, Day, Rule, Trigger};
 use cairn_types::namespace::data::{ListVersions, ListedVersion};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::{BucketSettings, DocumentKind};
@@ -59,12 +59,17 @@ struct Counter<'a> {
     count: DueCount,
 }
 
+/// Returns the lifecycle rules of a bucket; none if they cannot be read.
+pub fn rules_of(settings: &BucketSettings) -> Vec<Rule> {
+    let document = settings.documents.get(&DocumentKind::Lifecycle);
+    let present = document.and_then(|document| Configuration::from_document(document).ok());
+    present.unwrap_or_default().rules
+}
+
 impl Expiry<'_> {
     /// Returns the parts of the rule that delete more than a present rule of the bucket; `None` if there are none.
     pub fn beyond(mut self, settings: &BucketSettings) -> Option<Self> {
-        let document = settings.documents.get(&DocumentKind::Lifecycle);
-        let present = document.and_then(|document| Configuration::from_document(document).ok());
-        for rule in present.unwrap_or_default().rules {
+        for rule in rules_of(settings) {
             let filter = &rule.filter;
             let covers_keys = rule.is_enabled
                 && self.prefix.starts_with(filter.prefix())

@@ -63,7 +63,14 @@ impl<'a> UserForecast<'a> {
         let stored = &self.principals.stored;
         check_distinct(&account, stored.values(), |id| stored.get(id))?;
         let named = self.directory.check_standalone_name(&account);
-        named.map_err(|error| Conflict::of("id", format!("IAM {error}")))?;
+        named.map_err(|error| {
+            Conflict::of(
+                "id",
+                format!(
+                    "IAM {error}: choose another id, or name that user only under keys and grants"
+                ),
+            )
+        })?;
         let key_pair = self
             .users
             .key_pair(spec.access_key.as_deref(), spec.secret_key.as_deref());

@@ -62,7 +62,6 @@ async fn preview_names_each_setting_and_no_secret() {
             "access key ALICE2: another secret",
             "access key SALES1: another secret",
             "expiry under \"tmp/\": objects after 1 day; 0 objects due now",
-            "expiry: all earlier lifecycle rules are removed",
             "tags: team=b",
         ]
     );

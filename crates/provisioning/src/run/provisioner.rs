@@ -12,7 +12,8 @@ use cairn_s3::dialect::Dialect;
 use futures::future::BoxFuture;
 use tokio::sync::{Mutex, MutexGuard};
 
-use super::{MissingConsent, StepError, apply_plan, check_plan, log_warnings, retry, review_plan};
+use super::{MissingConsent, StepError, apply_plan, check_plan, log_warnings, retry};
+use crate::apply::preview::{Effect, preview};
 use crate::document::FileError;
 use crate::file::Plan;
 
@@ -20,7 +21,7 @@ use crate::file::Plan;
 /// point, because it blocks the next one.
 const ATTEMPTS_WHILE_RUNNING: u32 = 5;
 
-/// Interval at which a file with changes that need consent is compared with the store again.
+/// Interval at which a file that is not in effect is compared with the store again.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Applies the provisioning files and the default buckets of `cairn serve` and `cairn dev`. Clones share their state.
@@ -30,17 +31,8 @@ pub struct Provisioner {
     /// Contents of the files when they were last valid. The lock is held during a whole start, reload or
     /// reset, so that their steps never interleave.
     plan: Arc<Mutex<Plan>>,
-    /// Result of the last start or reload.
-    fault: Arc<cairn_runtime::Mutex<Option<Fault>>>,
-}
-
-/// Reason why the store does not match the files after a start or a reload.
-#[derive(Clone)]
-struct Fault {
-    /// One line with the cause.
-    cause: String,
-    /// Whether an operator can end the fault without a reload, by applying the files with consent.
-    lacks_consent: bool,
+    /// Reason why the store does not match the files since the last start or reload.
+    fault: Arc<cairn_runtime::Mutex<Option<String>>>,
 }
 
 struct Sources {
@@ -114,7 +106,7 @@ impl Provisioner {
                 Err(error) => {
                     let error = format!("{error:#}");
                     tracing::error!(%error, "failed to reload the provisioning files; nothing was changed");
-                    *self.fault.lock() = Some(Fault::failure(error));
+                    *self.fault.lock() = Some(error);
                     return;
                 }
             }
@@ -127,7 +119,7 @@ impl Provisioner {
                 }
                 Err(error) => {
                     tracing::error!(%error, "failed to apply all entries of the provisioning files");
-                    Some(Fault::failure(error.to_string()))
+                    Some(error.to_string())
                 }
             };
             *self.fault.lock() = fault;
@@ -136,25 +128,36 @@ impl Provisioner {
 
     /// Returns the reason why the store does not match the files since the last start or reload.
     pub fn fault(&self) -> Option<String> {
-        self.fault.lock().clone().map(|fault| fault.cause)
+        self.fault.lock().clone()
     }
 
-    /// Waits until an operator's consent has ended the fault; for ever if there is none that consent could end. Cancel safe.
-    pub fn wait_for_consent<'a>(&'a self, admin: &'a AccessAdmin) -> BoxFuture<'a, ()> {
+    /// Waits until an operator has ended the fault by making the store match the files, and for ever if there is no
+    /// fault. Changes nothing in the store. Cancel safe.
+    pub fn wait_until_matched<'a>(&'a self, admin: &'a AccessAdmin) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let fault = self.fault.lock().clone();
-            if !fault.is_some_and(|fault| fault.lacks_consent) {
+            if self.fault().is_none() {
                 return std::future::pending().await;
             }
             loop {
                 tokio::time::sleep(REVIEW_INTERVAL).await;
-                let plan = self.plan.lock().await;
-                if matches!(review_plan(&plan, admin).await, Ok(Ok(()))) {
+                if let Some(new) = self.read_if_matched(admin).await {
+                    *self.plan.lock().await = new;
                     *self.fault.lock() = None;
                     return;
                 }
             }
         })
+    }
+
+    /// Reads the files again, and returns their entries if none would change the store.
+    async fn read_if_matched(&self, admin: &AccessAdmin) -> Option<Plan> {
+        let sources = Arc::clone(&self.sources);
+        let reading = threads::spawn_blocking(move || sources.read());
+        let plan = reading.await.ok()?.ok()?;
+        check_plan(&plan, admin, 1).await.ok()?;
+        let previews = preview(admin, &plan.declarations).await.ok()?;
+        let is_matched = previews.iter().all(|entry| entry.effect == Effect::None);
+        is_matched.then_some(plan)
     }
 
     /// Waits until no reload or reset is running, and blocks further ones.
@@ -193,20 +196,8 @@ impl Sources {
     }
 }
 
-impl Fault {
-    const fn failure(cause: String) -> Self {
-        Self {
-            cause,
-            lacks_consent: false,
-        }
-    }
-}
-
-fn log_missing_consent(consent: Result<(), MissingConsent>) -> Option<Fault> {
+fn log_missing_consent(consent: Result<(), MissingConsent>) -> Option<String> {
     let error = consent.err()?;
     tracing::error!(%error, "failed to apply all entries of the provisioning files");
-    Some(Fault {
-        cause: error.to_string(),
-        lacks_consent: true,
-    })
+    Some(error.to_string())
 }

@@ -70,7 +70,7 @@ async fn server_starts_and_leaves_out_only_the_change_that_needs_consent() {
     for entry in &cluster.plan(&text).declarations {
         crate::apply::apply(&cluster.admin, entry).await.unwrap();
     }
-    rotated.wait_for_consent(&cluster.admin).await;
+    rotated.wait_until_matched(&cluster.admin).await;
     assert_eq!(rotated.fault(), None);
 }
 

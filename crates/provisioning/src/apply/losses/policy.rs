@@ -15,7 +15,7 @@ const FIXED: [&str; 4] = ["Effect", "NotPrincipal", "NotAction", "NotResource"];
 
 /// New policy of a bucket, compared with the present one.
 struct Comparison {
-    /// Statements of the new policy that need no consent.
+    /// Statements of the new policy that need no consent, and the present grants that the new policy has too.
     harmless: Vec<Value>,
     has_new_public_grant: bool,
     /// Denials of the present policy that the new one does not cover.
@@ -71,34 +71,60 @@ impl Comparison {
     fn of(new: Option<&BucketPolicy>, current: &BucketWithSettings) -> Self {
         let new = json_of(new);
         let present = json_of(current.settings.policy.as_ref());
-        let is_in = |policy: &Value, statement: &Value| {
-            let mut all = statements(policy).iter();
-            all.any(|other| covers(other, statement))
-        };
-        let mut harmless = statements(&new).to_vec();
-        harmless.retain(|statement| {
+        let mut harmless = Vec::new();
+        let mut has_new_public_grant = false;
+        for statement in statements(&new) {
             let mut alone = json!({"Statement": statement});
             if let Some((members, version)) = alone.as_object_mut().zip(new.get("Version")) {
                 members.insert("Version".to_owned(), version.clone());
             }
-            !is_public(&current.bucket.name, &alone) || is_in(&present, statement)
-        });
-        let mut dropped_denials = statements(&present).to_vec();
-        dropped_denials.retain(|statement| {
-            statement.get("Effect").and_then(Value::as_str) == Some("Deny")
-                && !is_in(&new, statement)
-        });
+            let kept = if is_public(&current.bucket.name, &alone) {
+                covered_part(statement, statements(&present))
+            } else {
+                Some(statement.clone())
+            };
+            has_new_public_grant |= kept.as_ref() != Some(statement);
+            harmless.extend(kept);
+        }
+        let mut dropped_denials = Vec::new();
+        for statement in statements(&present) {
+            if covered_part(statement, &harmless).as_ref() == Some(statement) {
+                continue;
+            }
+            if statement.get("Effect").and_then(Value::as_str) == Some("Deny") {
+                dropped_denials.push(statement.clone());
+            } else {
+                harmless.extend(covered_part(statement, statements(&new)));
+            }
+        }
         Self {
-            has_new_public_grant: harmless.len() < statements(&new).len(),
             harmless,
+            has_new_public_grant,
             dropped_denials,
         }
     }
 }
 
+/// Returns a statement with only the resources for which one of `others` covers it; `None` if there are none.
+fn covered_part(statement: &Value, others: &[Value]) -> Option<Value> {
+    let is_covered = |part: &Value| others.iter().any(|other| covers(other, part));
+    let Some(Value::Array(resources)) = statement.get("Resource") else {
+        return is_covered(statement).then(|| statement.clone());
+    };
+    let with_resources = |listed: Value| {
+        let mut part = statement.clone();
+        if let Some(element) = part.get_mut("Resource") {
+            *element = listed;
+        }
+        part
+    };
+    let mut covered = resources.clone();
+    covered.retain(|resource| is_covered(&with_resources(resource.clone())));
+    (!covered.is_empty()).then(|| with_resources(covered.into()))
+}
+
 /// Whether the text of two statements shows that `wide` has the effect of `narrow` on all requests of the latter.
 fn covers(wide: &Value, narrow: &Value) -> bool {
-    let condition = wide.get("Condition");
     let covers_list = |element: &&str| {
         let patterns = wide.get(element).map_or_default(texts);
         let listed = narrow.get(element).map_or_default(texts);
@@ -110,14 +136,45 @@ fn covers(wide: &Value, narrow: &Value) -> bool {
         })
     };
     FIXED.iter().all(|name| wide.get(name) == narrow.get(name))
-        && (condition.is_none() || condition == narrow.get("Condition"))
+        && implies(narrow.get("Condition"), wide.get("Condition"))
         && LISTS.iter().all(covers_list)
+}
+
+/// Whether the condition `narrow` has each test of `wide`, with no further value that could meet it.
+fn implies(narrow: Option<&Value>, wide: Option<&Value>) -> bool {
+    let operators = wide.and_then(Value::as_object).into_iter().flatten();
+    for (operator, tests) in operators {
+        for (key, wide_values) in tests.as_object().into_iter().flatten() {
+            let Some(narrow_values) = narrow.and_then(|narrow| narrow.get(operator)?.get(key))
+            else {
+                return false;
+            };
+            // A negated test is met more often the fewer values it has.
+            let (fewer, more) = if operator.contains("Not") {
+                (items(wide_values), items(narrow_values))
+            } else {
+                (items(narrow_values), items(wide_values))
+            };
+            if !fewer.iter().all(|value| more.contains(value)) {
+                return false;
+            }
+        }
+    }
+    true
+}
+
+/// Returns the values of a list, or a single value as a list.
+fn items(values: &Value) -> &[Value] {
+    match values {
+        Value::Array(listed) => listed,
+        single => std::slice::from_ref(single),
+    }
 }
 
 /// Returns the texts in an element, however they are nested.
 fn texts(element: &Value) -> Vec<&str> {
     match element {
-        Value::Array(items) => items.iter().flat_map(texts).collect(),
+        Value::Array(listed) => listed.iter().flat_map(texts).collect(),
         Value::Object(members) => members.values().flat_map(texts).collect(),
         other => Vec::from_iter(other.as_str()),
     }
@@ -149,6 +206,25 @@ mod tests {
             let mut wide = narrow.clone();
             wide[element] = value;
             assert_eq!(covers(&wide, &narrow), expected, "{wide}");
+        }
+    }
+
+    #[test]
+    fn each_resource_may_be_covered_by_another_statement() {
+        let grant = |resource: Value| json!({"Effect": "Allow", "Resource": resource});
+        let others = [grant(json!("a/*")), grant(json!("b/*"))];
+        let part = covered_part(&grant(json!(["a/*", "b/c", "d/*"])), &others);
+        assert_eq!(part, Some(grant(json!(["a/*", "b/c"]))));
+        assert_eq!(covered_part(&grant(json!(["d/*"])), &others), None);
+    }
+
+    #[test]
+    fn fewer_values_narrow_a_test_and_widen_its_negation() {
+        for (operator, is_narrower) in [("StringLike", true), ("StringNotLike", false)] {
+            let one = json!({operator: {"aws:Referer": "a"}});
+            let two = json!({operator: {"aws:Referer": ["a", "b"]}});
+            assert_eq!(implies(Some(&one), Some(&two)), is_narrower);
+            assert_eq!(implies(Some(&two), Some(&one)), !is_narrower);
         }
     }
 }

@@ -1,8 +1,9 @@
 //! Describes the changes of a bucket's settings, in the words of a provisioning file.
 
 use cairn_access_admin::buckets::BucketAdmin;
-use cairn_access_admin::buckets::due::Expiry;
-use cairn_admin_api::units::counted;
+use cairn_access_admin::buckets::due::{Expiry, rules_of};
+use cairn_admin_api::printable::foreign;
+use cairn_admin_api::units::{counted, listed};
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_types::lock::{BucketLock, RetentionMode, RetentionPeriod};
 use cairn_types::settings::{DocumentKind, SettingChange};
@@ -45,13 +46,18 @@ async fn expiry_lines(
     deadline: Instant,
 ) -> Vec<String> {
     let mut lines = Vec::new();
-    if current.is_some_and(|current| {
-        current
-            .settings
-            .documents
-            .contains_key(&DocumentKind::Lifecycle)
-    }) {
-        lines.push("expiry: all earlier lifecycle rules are removed".to_owned());
+    let present = current.map_or_default(|current| rules_of(&current.settings));
+    let ids = present.iter().map(|rule| &rule.id);
+    let dropped = ids.filter(|id| !id.starts_with(ExpiryRule::ID_PREFIX));
+    let dropped: Vec<String> = dropped.map(foreign).collect();
+    if !dropped.is_empty() {
+        let ids = listed(&dropped);
+        lines.push(format!(
+            "expiry: removes the lifecycle rules that no file has set: {ids}"
+        ));
+    }
+    if rules.is_empty() {
+        lines.push("expiry: none".to_owned());
     }
     for rule in rules {
         let line = describe_rule(rule);

@@ -17,6 +17,9 @@ const DAYS_MAX: u32 = i32::MAX.unsigned_abs();
 const KEEP_VERSIONS_MAX: u32 = 100;
 
 impl ExpiryRule {
+    /// Start of the ids of the lifecycle rules that a declaration makes. Their position follows.
+    pub(crate) const ID_PREFIX: &str = "expiry-";
+
     /// Checks the numbers of one rule, with messages in the words of the declaration instead of those of S3.
     pub(crate) fn check(&self) -> Result<(), Conflict> {
         for (name, count, max) in [
@@ -99,7 +102,7 @@ pub(super) fn document(
     let mut xml = XmlWriter::with_root("LifecycleConfiguration");
     for (index, rule) in rules.iter().enumerate() {
         rule.check()?;
-        rule.write(&mut xml, &format!("expiry-{}", index + 1));
+        rule.write(&mut xml, &format!("{}{}", ExpiryRule::ID_PREFIX, index + 1));
     }
     let parsed = parse_lifecycle(xml.finish().as_bytes(), None, dialect, 0);
     let configuration = parsed.map_err(|error| Conflict::of(KEY, error.message()))?;
