@@ -189,7 +189,7 @@ impl Users {
             if changed {
                 self.put_account(edited, false).await?;
             }
-            Ok(self.updated(&before.id, changed))
+            Ok(self.edited(&before.id, changed, edit))
         })
     }
 
@@ -274,6 +274,15 @@ impl Users {
             format!("{} {id} is up to date", self.subject)
         };
         UserChangeResult::new(id, changed, text)
+    }
+
+    /// Like `updated`, and states the effect of a suspension.
+    fn edited(&self, id: &impl Display, changed: bool, edit: &UserEdit) -> UserChangeResult {
+        let mut result = self.updated(id, changed);
+        if edit.suspended == Some(true) {
+            result.done += ": it is suspended, so clients get InvalidAccessKeyId for all its keys";
+        }
+        result
     }
 
     fn deleted(&self, id: &impl Display) -> UserChangeResult {

@@ -65,7 +65,9 @@ fn account_is_suspended_and_removed_with_its_users_and_sessions() {
     let session = user.assume_role(&root.create_role("reader", &user), &[]);
     let accepted = || [&root, &user, &session].map(is_accepted);
 
-    admin(&server, "account set ACME --name renamed --suspended true");
+    assert_refused(&server, "user set alice --suspended true", ":user/alice");
+    let suspended = admin(&server, "account set ACME --name renamed --suspended true");
+    assert!(suspended["done"].to_string().contains("is suspended"));
     assert_eq!(accepted(), [false; 3]);
     admin(&server, &format!("account set {number} --suspended false"));
     root.send(Request::new("PUT", "/reports")).ok();

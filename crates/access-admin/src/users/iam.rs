@@ -96,7 +96,8 @@ impl Users {
             user.is_suspended = edit.suspended.unwrap_or(user.is_suspended);
             transaction.put(user)
         });
-        Ok(self.updated(&editing.await?, edit.suspended == Some(!user.is_suspended)))
+        let changed = edit.suspended == Some(!user.is_suspended);
+        Ok(self.edited(&editing.await?, changed, edit))
     }
 
     pub(super) async fn remove_iam(&self, user: &User) -> Result<UserChangeResult, ChangeError> {

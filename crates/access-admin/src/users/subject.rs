@@ -3,7 +3,8 @@
 use std::fmt;
 
 use cairn_admin_api::ChangeError;
-use cairn_identity::{Directory, User, UserKind};
+use cairn_admin_api::printable::foreign;
+use cairn_identity::{DEFAULT_ACCOUNT, Directory, User, UserKind};
 use cairn_policy::AccountNumber;
 use cairn_policy::user_names::split_tenant;
 use cairn_types::account::{Account, AccountEntry, CanonicalId};
@@ -55,7 +56,16 @@ impl Subject {
             .entries(directory)
             .map(|entry| &entry.account)
             .find(is_named);
-        found.ok_or_else(|| ChangeError::NoSuch(format!("{self} {name} does not exist")))
+        found.ok_or_else(|| {
+            let mut users = directory.all::<User>().filter(|_| self == Self::User);
+            let namesake =
+                users.find(|user| user.entity.name == name && user.entity.account != DEFAULT_ACCOUNT);
+            let hint = namesake.map_or_default(|user| {
+                let arn = foreign(directory.arn(user));
+                format!(" in the default account: name a user of another account by its ARN, such as {arn}")
+            });
+            ChangeError::NoSuch(format!("{self} {name} does not exist{hint}"))
+        })
     }
 }
 
