@@ -12,7 +12,7 @@ from itertools import product
 from pathlib import Path
 
 from api_server import ACCESSES, BUCKETS
-from client import ANONYMOUS, TIMEOUT_SECONDS, Browser, Client, Request, content_md5
+from client import ANONYMOUS, Browser, Client, Request, content_md5
 from controller import running
 from entries import s3
 from store import ACCOUNT, Outside, Store, allow, deny, policy, unique
@@ -22,7 +22,6 @@ from ways import WAYS, Revocation, Way
 
 # At a byte per second, each listing delays all transfers by a second. From 5 seconds on, new ones are refused.
 LISTING_COUNT = 10
-# At three requests per second, this batch uses up the longest time that a limit lends.
 DELETIONS = f"<Delete>{'<Object><Key>none</Key><VersionId>null</VersionId></Object>' * 99}</Delete>".encode()
 # Calls of IAM that one user leaves waiting, beyond the user's slots.
 FLOOD_COUNT = 150
@@ -80,10 +79,7 @@ def use_up_bucket(visit: Visit) -> None:
     quota = partial(visit.store.admin, "bucket", "quota", visit.name)
     visit.stock()
     use_up_bytes(quota, visit)
-    quota("--requests-per-second=3")
-    # Makes the gateway read the new limit.
-    visit.root.request("HEAD", visit.name).send()
-    visit.hold(visit.client.request("POST", visit.name, {"delete": ""}, content_md5(DELETIONS), DELETIONS))
+    quota("--requests-per-second=1")
 
 
 def use_up_owner(quota: Quota, visit: Visit) -> None:
@@ -101,6 +97,12 @@ def failure(name: str, step: Callable[[], object]) -> list[str]:
     except AssertionError as error:
         return [str(error)]
     return []
+
+
+def revoke_at_limit(name: str, visit: Visit, revoke: Revocation) -> list[str]:
+    # Takes the bucket's only token.
+    visit.root.request("HEAD", visit.name).send()
+    return failure(name, revoke)
 
 
 def is_refused(visit: Visit) -> bool:
@@ -131,7 +133,7 @@ def check_ways(store: Store) -> Iterator[str]:
 
         list(pool.map(use_up_bucket, [visit for _, visit, _ in cases]))
         use_up_owner(quota, greedy)
-        for faults in pool.map(lambda case: failure(case[0], case[2]), cases):
+        for faults in pool.map(lambda case: revoke_at_limit(*case), cases):
             yield from faults
         quota("--clear")
         for name, visit, _ in cases:
@@ -252,7 +254,7 @@ def check_visitors(store: Store) -> Iterator[str]:
         wait_until(lambda: not responds_soon(visit.hold(batch)), "a batch waits")
         for _ in range(FLOOD_COUNT):
             visit.hold(guest.request("HEAD", visit.name))
-        if not is_slowed_down(anonymous.request("HEAD", visit.name)):
+        if not any(is_slowed_down(anonymous.request("HEAD", visit.name)) for _ in range(50)):
             yield "an unsigned request passes the limit of a bucket"
         refusals = 0
         for _ in range(8):
@@ -263,22 +265,21 @@ def check_visitors(store: Store) -> Iterator[str]:
 
 
 def check_batches(store: Store) -> Iterator[str]:
-    """Batches that have all been admitted do not add up beyond a limit, and a raised limit ends their debt."""
+    """Parallel batches wait for their tokens, and single requests go on beside them."""
     root, visit, _ = add_team(store)
-    quota = partial(store.admin, "bucket", "quota", visit.name)
-    quota("--requests-per-second=5")
+    store.admin("bucket", "quota", visit.name, "--requests-per-second=200")
     root.request("HEAD", visit.name).send()
     batch = root.request("POST", visit.name, {"delete": ""}, content_md5(DELETIONS), DELETIONS)
-    with visit.held, selectors.DefaultSelector() as selector:
-        for connection in [visit.hold(batch) for _ in range(2)]:
-            selector.register(connection.sock, selectors.EVENT_READ)
-        ((first, _), *_) = selector.select(TIMEOUT_SECONDS)
-        if not first.fileobj.recv(12).endswith(b"503"):
-            yield "a second batch is carried out while the first is in debt"
-        quota("--requests-per-second=1000")
-        root.request("HEAD", visit.name).send()
-        if is_slowed_down(root.request("GET", visit.path(visit.source))):
-            yield "the debt outlasts a raised limit"
+    started = time.monotonic()
+    with ThreadPoolExecutor(3) as pool:
+        batches = [pool.submit(failure, "a parallel batch", batch.send) for _ in range(3)]
+        while not all(each.done() for each in batches):
+            yield from failure("a download beside batches", root.request("GET", visit.path(visit.source)).send)
+            time.sleep(0.1)
+    for each in batches:
+        yield from each.result()
+    if time.monotonic() - started < 2:
+        yield "the deletions of a batch do not count"
 
 
 def check_waiting_uploads(store: Store) -> Iterator[str]:
@@ -300,3 +301,10 @@ def check_waiting_uploads(store: Store) -> Iterator[str]:
             if (seconds := time.monotonic() - started) > 20:
                 yield f"an upload of a second's worth to another bucket takes {seconds:.0f} s"
             time.sleep(1)
+        quota("--bytes=4MiB")
+
+        def is_refused_at_once() -> bool:
+            connection = visit.hold(upload, 0)
+            return responds_soon(connection) and connection.getresponse().status == 403
+
+        wait_until(is_refused_at_once, "an upload beyond the owner's quota is refused before its turn and its body")

@@ -45,7 +45,7 @@ mod object_tagging;
 pub(crate) mod post_object;
 mod public_access_block;
 mod put_object;
-mod quota;
+pub(crate) mod quota;
 mod rename_object;
 mod replica;
 mod resource_tags;

@@ -13,16 +13,16 @@ mod pace;
 mod rates;
 mod rejections;
 mod reserve;
+mod token_queue;
 mod transfers;
-mod upload_queue;
 
 use cairn_identity::Signer;
 use cairn_runtime::Tasks;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
+use futures::{FutureExt, TryFutureExt};
 use http::request::Parts;
 
-pub(crate) use self::batch::Batch;
 pub(crate) use self::class::RateClass;
 use self::limiter::RateError;
 pub(crate) use self::limiter::RateLimiter;
@@ -31,6 +31,7 @@ pub(crate) use self::rates::Rates;
 use crate::Gateway;
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::authorize::{BucketAccess, RequestCaller};
+use crate::ops::OperationContext;
 use crate::origin::RequestOrigin;
 
 impl Gateway {
@@ -60,17 +61,26 @@ impl Gateway {
             .await?)
     }
 
-    /// Counts `count` further requests for one that does the work of many. Returns `None` if no limit applies.
+    /// Counts `count` further requests for one that does the work of many, and waits until they are within the rates.
     ///
     /// # Errors
-    /// `SlowDown`, or the metadata is unavailable.
+    /// `SlowDown`, or the request is denied meanwhile.
     pub(crate) async fn charge_further(
         &self,
-        access: &BucketAccess,
+        context: OperationContext<'_>,
         count: u64,
-    ) -> Result<Option<Batch>, ApiError> {
+    ) -> Result<(), ApiError> {
+        let access = context.bucket_access()?;
         let rates = self.rates(access.caller(), Some(access));
-        Ok(Batch::admit(&self.limits, &rates, count).await?)
+        if rates.is_empty() {
+            return Ok(());
+        }
+        let attempt = transfers::attempt(&context.parts.headers);
+        let turn = batch::admit(&self.limits, &rates, count, attempt);
+        context
+            .recheck()
+            .during(turn.err_into::<ApiError>().boxed())
+            .await
     }
 
     /// Returns all rates toward which a request has been counted.

@@ -18,7 +18,6 @@ use crate::authorize::action::{BYPASS_GOVERNANCE, versioned_action};
 use crate::authorize::context::delete_entry_conditions;
 use crate::authorize::{BucketAccess, PermissionCheck};
 use crate::local_call::is_local;
-use crate::rate_limit::Batch;
 use crate::request_body::RequestBody;
 use crate::request_log::note;
 
@@ -40,7 +39,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         DeleteEntry::Refused(..) => None,
     });
     let targets = &targets.collect::<Vec<_>>();
-    let batch = charge_deletions(context, targets.len()).await?;
+    charge_deletions(context, targets.len()).await?;
     note::deleting(targets);
     let keys: Vec<_> = targets.iter().map(|target| &target.key).collect();
     access.adopt(&keys).await?;
@@ -58,24 +57,18 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         entries: results(entries, outcomes, access.compatibility()),
     };
     note::deleted(&output.entries);
-    if let Some(batch) = batch {
-        batch.wait().await;
-    }
     Ok(with_index(index, output.to_response()))
 }
 
 /// Counts each deletion after the first as a request, except for the operator's commands.
-async fn charge_deletions(
-    context: OperationContext<'_>,
-    count: usize,
-) -> Result<Option<Batch>, ApiError> {
+async fn charge_deletions(context: OperationContext<'_>, count: usize) -> Result<(), ApiError> {
     let access = context.bucket_access()?;
     if count <= 1 || (is_local(context.parts) && access.caller().acts_for_cluster_root()) {
-        return Ok(None);
+        return Ok(());
     }
     context
         .gateway
-        .charge_further(access, count as u64 - 1)
+        .charge_further(context, count as u64 - 1)
         .await
 }
 

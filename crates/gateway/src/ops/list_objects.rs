@@ -87,9 +87,7 @@ pub(super) async fn listed_metadata<T: Sync>(
     }
     let access = context.bucket_access()?;
     let count = rows.len() as u64;
-    if let Some(batch) = context.gateway.charge_further(access, count).await? {
-        batch.wait().await;
-    }
+    context.gateway.charge_further(context, count).await?;
     access.listed_metadata(rows, name).await
 }
 

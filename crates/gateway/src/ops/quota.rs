@@ -1,15 +1,34 @@
-//! Early rejection of writes that cannot fit into a bucket's quota.
+//! Early rejection of writes that cannot fit into the quota of a bucket or of its owner.
 //!
 //! The metadata enforces the quota when a write is committed. The check here only saves the transfer of bytes
 //! that the commit would certainly reject.
 
+use cairn_s3::operations::BodyKind;
+use cairn_s3::replication::is_sealed_request;
 use cairn_types::namespace::Refusal;
 use cairn_types::settings::BucketSettings;
 
+use super::OperationContext;
 use crate::api_error::ApiError;
 use crate::authorize::BucketAccess;
 
-/// Rejects an object or part of `len` bytes that would not fit even if the bucket were empty. Does nothing if
+/// Runs `check_len` for an upload that is about to wait under a limit on bytes per second.
+///
+/// # Errors
+/// Those of `check_len`.
+pub(crate) async fn check_declared_len(context: OperationContext<'_>) -> Result<(), ApiError> {
+    // A sealed replica is longer than its object.
+    let is_object = matches!(context.route.operation.row().body, BodyKind::Object)
+        && !is_sealed_request(&context.parts.headers);
+    match context.body_declaration() {
+        Ok(declaration) if is_object => {
+            check_len(context.bucket_access()?, declaration.len()).await
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Rejects an object or part of `len` bytes that would not fit even if nothing else were stored. Does nothing if
 /// the length is unknown. The metadata is queried only if the cached settings show that `len` is too large.
 ///
 /// # Errors
@@ -20,14 +39,15 @@ pub(super) async fn check_len(access: &BucketAccess, len: Option<u64>) -> Result
     };
     let is_too_large =
         |settings: &BucketSettings| settings.quota.bytes.is_some_and(|limit| len > limit);
-    if !is_too_large(&access.rules().settings) {
+    let exceeds_owner_quota = access.exceeds_owner_quota(len).await?;
+    if !exceeds_owner_quota && !is_too_large(&access.rules().settings) {
         return Ok(());
     }
     let engine = access.engine();
     let buckets = engine.buckets();
     // The quota may have been raised since the settings were cached.
     let current = buckets.settings(&access.entry()).await?.value;
-    if !is_too_large(&current.settings) {
+    if !exceeds_owner_quota && !is_too_large(&current.settings) {
         return Ok(());
     }
     // A bucket that is already over its quota accepts a write that replaces at least as many bytes as it adds.

@@ -12,7 +12,7 @@ use cairn_runtime::millis;
 
 use super::limiter::{SPARE_DIVISOR, TOKEN_TIMEOUT};
 use super::rates::Subject;
-use super::upload_queue::UploadQueue;
+use super::token_queue::TokenQueue;
 
 /// Wait for tokens from which new transfers are refused, so that the transfers in progress do not time out.
 const BACKLOG_MAX: Duration = Duration::from_secs(5);
@@ -36,20 +36,20 @@ pub(super) struct ByteLimit {
     due_at_ms: AtomicU64,
     /// Time before which no further spare tokens are borrowed.
     next_spare_at_ms: AtomicU64,
-    uploads: UploadQueue,
+    uploads: TokenQueue,
 }
 
 impl ByteLimit {
     pub(super) fn new(meta: MetaClient, subject: Subject, rate: NonZeroU64) -> Self {
         Self {
             meta,
-            name: format!("bytes/{}", subject.name(rate)),
+            name: format!("bytes/{}", subject.name()),
             subject,
             rate,
             spare: AtomicU64::new(0),
             due_at_ms: AtomicU64::new(0),
             next_spare_at_ms: AtomicU64::new(0),
-            uploads: UploadQueue::default(),
+            uploads: TokenQueue::default(),
         }
     }
 
@@ -76,7 +76,7 @@ impl ByteLimit {
     }
 
     /// Returns the queue of the uploads whose lowest limit this is.
-    pub(super) const fn uploads(&self) -> &UploadQueue {
+    pub(super) const fn uploads(&self) -> &TokenQueue {
         &self.uploads
     }
 

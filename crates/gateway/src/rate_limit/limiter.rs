@@ -33,6 +33,7 @@ use super::pace::Pace;
 use super::rates::{Rates, Subject};
 use super::rejections::Rejections;
 use super::reserve::Reserve;
+use super::token_queue::TokenQueue;
 
 /// Interval at which a gateway looks for changed quotas of accounts.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,13 +47,6 @@ const EMPTY_INTERVAL: Duration = Duration::from_millis(10);
 /// A gateway keeps at most the rate divided by this number as spare tokens. At a lower rate it keeps none, and each
 /// request costs a round trip to the leader.
 pub(super) const SPARE_DIVISOR: u32 = 50;
-
-/// Longest time that borrowed requests take from a rate. It keeps a response within the timeout of its client, and
-/// one batch from blocking an account with a low rate for many minutes.
-const DEBT_MAX: Duration = Duration::from_secs(30);
-
-/// Debt from which no further requests are borrowed. Each batch could otherwise exceed `DEBT_MAX` for free.
-pub(super) const DEBT_GRACE: Duration = Duration::from_secs(2);
 
 /// Maximum number of limits for which a gateway keeps spare tokens.
 const LIMITS_MAX: usize = 10_000;
@@ -82,6 +76,7 @@ struct SharedLimiter {
     tokens: Cache<(Subject, NonZeroU32), Arc<Mutex<Tokens>>>,
     byte_limits: Cache<(Subject, NonZeroU64), Arc<ByteLimit>>,
     rejections: Cache<Subject, Arc<Rejections>>,
+    batch_queues: Cache<(Subject, NonZeroU32), Arc<TokenQueue>>,
     reserve: Reserve,
 }
 
@@ -106,6 +101,7 @@ impl RateLimiter {
             tokens: Cache::new(LIMITS_MAX),
             byte_limits: Cache::new(LIMITS_MAX),
             rejections: Cache::new(LIMITS_MAX),
+            batch_queues: Cache::new(LIMITS_MAX),
             reserve: Reserve::new(),
         });
         Self { shared }
@@ -135,6 +131,16 @@ impl RateLimiter {
     pub(crate) fn quota_of(&self, owner: &CanonicalId) -> Quota {
         let accounts = self.shared.accounts.load();
         accounts.quotas.get(owner).copied().unwrap_or_default()
+    }
+
+    /// Like `quota_of`, after a look for changes.
+    ///
+    /// # Errors
+    /// The root group does not reply.
+    pub(crate) async fn current_quota_of(&self, owner: &CanonicalId) -> Result<Quota, QueryError> {
+        let quotas = Quotas::new(Buckets::new(self.shared.meta.clone()));
+        self.shared.refresh(&quotas).await?;
+        Ok(self.quota_of(owner))
     }
 
     /// Returns the rates of the signer's namespace of Kubernetes and of the signer's account. The namespace is first, so
@@ -191,7 +197,7 @@ impl RateLimiter {
                 // The request takes nothing from the later limits, whose owners it would otherwise crowd out.
                 (_, RateClass::Administration) => {
                     let _delayed = phases::wait(Phase::Client);
-                    let name = subject.name(rate.into());
+                    let name = subject.name();
                     Box::pin(self.shared.reserve.wait(&name, signer, client)).await;
                     break;
                 }
@@ -202,8 +208,8 @@ impl RateLimiter {
         Ok(())
     }
 
-    /// Takes the tokens of up to `count` requests, also if they do not exist yet. Returns the time until they are due;
-    /// `None` if the limit is already in debt.
+    /// Takes the tokens of `count` requests, at most `rate`, also if they do not exist yet. Returns the time until the
+    /// limit has a token again.
     ///
     /// # Errors
     /// The leader of the root group does not reply.
@@ -211,33 +217,20 @@ impl RateLimiter {
         &self,
         subject: &Subject,
         rate: NonZeroU32,
-        mut count: u64,
-    ) -> Result<Option<Duration>, QueryError> {
-        let clock = self.shared.meta.clock();
-        let lock = self.shared.tokens_of(subject, rate);
-        let mut tokens = lock.lock().await;
-        if tokens.next_call_at >= clock.monotonic() + DEBT_GRACE {
-            return Ok(None);
-        }
-        let meta = self
-            .shared
-            .meta
-            .with_deadline(clock.monotonic() + TOKEN_TIMEOUT);
-        let name = subject.name(rate.into());
-        let mut wait = Duration::ZERO;
-        // The leader lends one second's worth at a time.
-        while count > 0 && wait < DEBT_MAX {
-            let step = count.min(rate.get().into());
-            wait = meta.borrow_tokens(&name, rate.into(), step).await?;
-            tokens.next_call_at = clock.monotonic() + wait;
-            count -= step;
-        }
-        // The leader rounds the time down.
-        Ok(Some(if wait.is_zero() {
-            wait
-        } else {
-            wait + EMPTY_INTERVAL
-        }))
+        count: u64,
+    ) -> Result<Duration, QueryError> {
+        let meta = &self.shared.meta;
+        let meta = meta.with_deadline(meta.clock().monotonic() + TOKEN_TIMEOUT);
+        let name = subject.name();
+        meta.borrow_tokens(&name, rate.into(), count).await
+    }
+
+    /// Returns the queue of the batches whose lowest limit this is.
+    pub(super) fn batch_queue(&self, subject: &Subject, rate: NonZeroU32) -> Arc<TokenQueue> {
+        let key = (subject.clone(), rate);
+        let create = || Ok::<_, Infallible>(Arc::default());
+        let Ok(queue) = self.shared.batch_queues.get_or_insert_with(&key, create);
+        queue
     }
 
     /// Returns the pace of the bytes that count toward `rates`; `None` if none limits its bytes.
@@ -296,9 +289,7 @@ impl SharedLimiter {
         let wanted = waiting.max(1).saturating_add(rate.get() / SPARE_DIVISOR);
         if tokens.count == 0 && clock.monotonic() >= tokens.next_call_at {
             let meta = self.meta.with_deadline(deadline);
-            let (granted, wait) = meta
-                .take_tokens(&subject.name(rate.into()), rate, wanted)
-                .await?;
+            let (granted, wait) = meta.take_tokens(&subject.name(), rate, wanted).await?;
             tokens.count = granted;
             if granted < wanted {
                 tokens.next_call_at = clock.monotonic() + wait.max(EMPTY_INTERVAL);

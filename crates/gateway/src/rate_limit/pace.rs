@@ -52,7 +52,7 @@ impl Pace {
     }
 
     /// Waits for the tokens of `len` bytes in the queue of the lowest limit, and returns the result of
-    /// `UploadQueue::wait`. Only the upload whose turn it is takes tokens from the other limits, so that uploads which
+    /// `TokenQueue::wait`. Only the upload whose turn it is takes tokens from the other limits, so that uploads which
     /// wait for a slow bucket use up nothing of its owner. A single slice does not queue, so that small requests need not
     /// wait for large ones. Cancel safe.
     pub(super) async fn take_in_turn(&self, len: u64, attempt: usize) -> Option<u64> {

@@ -26,12 +26,11 @@ impl Subject {
         }
     }
 
-    /// Returns the name of the token bucket at the leader. It has the rate, because the leader keeps a debt as a time,
-    /// which must not outlast a change of the limit.
-    pub(super) fn name(&self, rate: NonZeroU64) -> String {
+    /// Returns the name of the token bucket at the leader.
+    pub(super) fn name(&self) -> String {
         match self {
-            Self::Account(owner) => format!("account/{}/{rate}", owner.as_str()),
-            Self::Bucket(bucket) => format!("bucket/{bucket}/{rate}"),
+            Self::Account(owner) => format!("account/{}", owner.as_str()),
+            Self::Bucket(bucket) => format!("bucket/{bucket}"),
         }
     }
 }

@@ -10,7 +10,7 @@ use super::{Pace, RateClass, Rates};
 use crate::Gateway;
 use crate::api_error::ApiError;
 use crate::authorize::{BucketAccess, RequestCaller};
-use crate::ops::OperationContext;
+use crate::ops::{OperationContext, quota};
 use crate::request_body::RequestBody;
 
 /// Length up to which an upload relies on the cached quota of its bucket.
@@ -66,7 +66,7 @@ impl Gateway {
     /// can lie in buffers, so that the response follows soon after the client has sent its last byte.
     ///
     /// # Errors
-    /// `SlowDown`, or the request is denied meanwhile.
+    /// `SlowDown`, `QuotaExceeded`, or the request is denied meanwhile.
     pub(crate) async fn admit_upload(
         &self,
         context: OperationContext<'_>,
@@ -93,6 +93,7 @@ impl Gateway {
         let len = sent_len.or_else(|| decoded_len(headers)).unwrap_or(0);
         let buffered_len = len.min(BUFFERED_LEN);
         let queued = Box::pin(async {
+            quota::check_declared_len(context).await?;
             let turn = pin!(self.queue(&pace, buffered_len, attempt(headers)));
             context.recheck().during(turn).await
         });
@@ -132,7 +133,7 @@ fn decoded_len(headers: &HeaderMap) -> Option<u64> {
 }
 
 /// Returns the number of the attempt from a header such as `amz-sdk-request: attempt=2; max=3`; 1 without it.
-fn attempt(headers: &HeaderMap) -> usize {
+pub(super) fn attempt(headers: &HeaderMap) -> usize {
     let value = headers.get("amz-sdk-request");
     let text = value.and_then(|value| value.to_str().ok());
     let mut fields = text.unwrap_or_default().split(';');

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cairn_runtime::millis;
 use cairn_types::id::BucketId;
+use cairn_types::settings::Quota;
 
 use super::BucketAccess;
 use crate::api_error::ApiError;
@@ -68,6 +69,19 @@ impl BucketAccess {
             Ok(Ok((entry, rules))) => self.rates_by(entry.bucket, &rules),
             Ok(Err(_)) | Err(_) => self.rates(),
         }
+    }
+
+    /// Whether `len` bytes exceed the quota of the bucket's owner. Queries only if the last known quota is exceeded.
+    ///
+    /// # Errors
+    /// The metadata is unavailable.
+    pub(crate) async fn exceeds_owner_quota(&self, len: u64) -> Result<bool, ApiError> {
+        let limits = &self.authorizer.limits;
+        let rules = self.rules();
+        let is_exceeded = |quota: Quota| quota.bytes.is_some_and(|limit| len > limit);
+        // Boxed to keep the futures of requests small.
+        Ok(is_exceeded(limits.quota_of(&rules.owner))
+            && is_exceeded(Box::pin(limits.current_quota_of(&rules.owner)).await?))
     }
 
     fn rates(&self) -> Rates {

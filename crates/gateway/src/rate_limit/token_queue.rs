@@ -1,4 +1,4 @@
-//! Uploads that wait for the tokens of one limit before their bodies are read.
+//! Uploads that wait for the tokens of one limit before their bodies are read. Batches queue in the same way.
 //!
 //! A client starts its timeout when its socket's buffers have taken the last byte. If such uploads shared the rate,
 //! they would all end together, after their clients have given up. So they get their tokens one after the other.
@@ -16,7 +16,7 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Queue of one limit at one gateway. The locks are taken in the order of the fields.
 #[derive(Default)]
-pub(super) struct UploadQueue {
+pub(super) struct TokenQueue {
     /// Queue of the first attempts, and queue of the first two. Retries skip them, because SDKs give up after three
     /// attempts, and new uploads would otherwise keep overtaking the rejected ones.
     early_attempts: [Mutex<()>; 2],
@@ -24,7 +24,7 @@ pub(super) struct UploadQueue {
     collected: Mutex<u64>,
 }
 
-impl UploadQueue {
+impl TokenQueue {
     /// Waits until the upload has `len` tokens, and returns their number; `None` after the timeout. An upload that has
     /// waited for no other returns the tokens so far instead, because the low rate alone is no reason to reject it.
     ///
@@ -75,7 +75,7 @@ mod tests {
 
     /// Uploads files like the AWS CLI: ten at a time, with three attempts each. Returns the number of stored files.
     async fn upload(count: usize, len: u64, rate: u64) -> usize {
-        let queue = &UploadQueue::default();
+        let queue = &TokenQueue::default();
         let reserve = move |len| std::future::ready(Duration::from_millis(len * 1000 / rate));
         let uploads = futures::stream::iter(0..count).map(|_| async move {
             for attempt in 1..=3 {
@@ -102,7 +102,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn first_upload_is_admitted_at_any_rate_with_the_tokens_so_far() {
-        let queue = UploadQueue::default();
+        let queue = TokenQueue::default();
         let reserve = |_| std::future::ready(Duration::from_secs(1));
         let upload = || queue.wait(1000, 1, 1, reserve);
         assert_eq!(futures::join!(upload(), upload()), (Some(45), None));
