@@ -8,6 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_census::backup_places::BackupPlaces;
 use cairn_census::tiers::TierState;
 use cairn_cluster_client::{Changes, WorkRecords};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job};
@@ -30,7 +31,7 @@ use crate::coordinator::StepError;
 /// Pause between two passes.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Pause between two passes that read the backup, whose requests may cost money.
+/// Pause between two passes that read the backup, whose requests may cost money. A change of its points ends it.
 const SWEEP_WITH_BACKUP_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Shortest pause after a pass in which a tier or the backup has failed.
@@ -63,6 +64,31 @@ struct SweptGroup {
     holds: Holds,
 }
 
+/// Schedule of the passes.
+struct Pace {
+    /// Longest pause between two passes.
+    interval: Duration,
+    /// Monotonic time at which the next pass is due.
+    next: Duration,
+    /// Record of the backup's points at the last look.
+    places: Option<BackupPlaces>,
+}
+
+impl Pace {
+    /// Whether a pass is due. `places` is the present record of the points, if that may have changed.
+    fn is_due(&mut self, now: Duration, places: Option<BackupPlaces>) -> bool {
+        let has_other_points = places.is_some() && places != self.places;
+        if has_other_points {
+            self.places = places;
+        }
+        let is_due = has_other_points || now >= self.next;
+        if is_due {
+            self.next = now + self.interval;
+        }
+        is_due
+    }
+}
+
 impl Transfers {
     /// Deletes freed and abandoned copies, forever. `day` is the length of a day of lifecycle rules: no pause or
     /// grace is longer.
@@ -79,19 +105,29 @@ impl Transfers {
                 SWEEP_INTERVAL
             };
             let interval = polling::scaled(interval).min(day);
+            let mut pace = Pace {
+                interval,
+                next: Duration::ZERO,
+                places: None,
+            };
             while self.meta.apply_version().await.unwrap_or(0) < LIFECYCLE_VERSION {
                 tokio::time::sleep(interval).await;
             }
             let mut swept = BTreeMap::<GroupId, SweptGroup>::new();
             let mut job = Job::new(
                 "delete freed copies in tiers",
-                Interval::Pause(interval),
+                Interval::Pause(polling::scaled(SWEEP_INTERVAL).min(day)),
                 Changes::new(&self.meta),
                 DiskNeed::None,
             )
             .at_once();
             loop {
                 let mut run = job.due().await;
+                let places = self.changed_places(job.groups(), &swept).await;
+                if !pace.is_due(self.meta.clock().monotonic(), places) {
+                    run.skip();
+                    continue;
+                }
                 let mut pass = Pass {
                     transfers: &self,
                     is_responsible: &is_responsible,
@@ -123,6 +159,23 @@ impl Transfers {
                 }
             }
         })
+    }
+
+    /// Reads the record of the backup's points, if copies wait for their deletion and the root group has changed.
+    async fn changed_places(
+        &self,
+        changes: &mut Changes,
+        swept: &BTreeMap<GroupId, SweptGroup>,
+    ) -> Option<BackupPlaces> {
+        let has_copies = swept
+            .values()
+            .any(|known| !known.is_settled || known.holds.has_points());
+        if !has_copies || !changes.take(GroupId::ROOT) {
+            return None;
+        }
+        BackupPlaces::load(&WorkRecords::new(self.meta.clone()))
+            .await
+            .ok()
     }
 
     async fn delete_copy(&self, copy: &RemoteCopy) -> Result<Space, TierError> {
@@ -300,5 +353,44 @@ impl Pass<'_> {
             self.last_error = Some(reason.to_string());
         }
         deleted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_census::backup_places::KnownPlace;
+
+    use super::*;
+
+    #[test]
+    fn change_of_the_points_ends_the_pause() {
+        let mut pace = Pace {
+            interval: Duration::from_mins(10),
+            next: Duration::ZERO,
+            places: None,
+        };
+        let with_points = |points| {
+            let mut places = BackupPlaces::default();
+            places.present = Some(KnownPlace {
+                points,
+                ..KnownPlace::default()
+            });
+            places
+        };
+        for (minute, points, is_due) in [
+            (0, Some(2), true),
+            (1, None, false),
+            (2, Some(2), false),
+            (3, Some(1), true),
+            (12, None, false),
+            (13, None, true),
+        ] {
+            let now = Duration::from_mins(minute);
+            assert_eq!(
+                pace.is_due(now, points.map(with_points)),
+                is_due,
+                "{minute}"
+            );
+        }
     }
 }

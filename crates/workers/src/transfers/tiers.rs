@@ -162,7 +162,7 @@ pub(super) fn bucket_of<'a>(
 ) -> io::Result<&'a Bucket> {
     buckets.get(tier).ok_or_else(|| {
         io::Error::other(format!(
-            "the tier is not configured: set tiers.{tier}.url and its keys"
+            "it is not configured, or its lines or variables are gone: put them back, or set tiers.{tier}.url"
         ))
     })
 }
