@@ -78,9 +78,10 @@ impl Record {
         let (secret, _) =
             entries.find(|(name, entry)| area.has(name) && entry.given_for.is_some())?;
         let address = receivers_of(secret).next()?;
+        let login = login_name_of(secret).map_or_default(|name| format!(" and {name}"));
         Some(format!(
-            "{secret} is not used, because it was given for another {address}: put that address back, or set or unset \
-             the secret"
+            "{secret} is not used, because it was given for another {address}: put that address back, set the secret \
+             again, or unset it{login}"
         ))
     }
 
@@ -108,9 +109,13 @@ impl StraySecret {
                 "change {address} in the configuration file, or remove {secret} in the same step"
             )
         } else {
-            format!("enter {secret} again in the same step, or remove it")
+            format!(
+                "enter {secret} again in the same step, or remove it. A command takes `{secret}=-` or `--unset {secret}`"
+            )
         };
-        format!("{secret} was given for the present {address}, and goes to no other: {remedy}")
+        format!(
+            "nothing was changed, because {secret} was given for the present {address}, and goes to no other: {remedy}"
+        )
     }
 }
 

@@ -121,13 +121,17 @@ impl Keeper {
         tier: &str,
     ) -> Result<(), ChangeError> {
         if let Some(contents) = inventory.tiers.get(tier) {
-            let advice = match contents.further_copies {
+            let advice = match contents.versions {
                 _ if self.may_be_trial().await? => {
                     ", which the original of this store may need too: first give the tier another url here"
                 }
-                0 => "",
+                0 => {
+                    ": they go with the last point that is older than their deletion. Wait for that, or run `cairn admin \
+                     backup now --wait`, and `cairn admin backup forget` for the older points and any former place. \
+                     The tier is then emptied within ten minutes"
+                }
                 _ => {
-                    ": `cairn admin backup` shows the retention, and any former place that keeps them"
+                    ": delete them, after restoring those that you need and copying them to another storage class"
                 }
             };
             return Err(ChangeError::Refused(format!(

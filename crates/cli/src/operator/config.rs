@@ -82,6 +82,12 @@ pub(crate) enum ConfigCommand {
     },
 }
 
+/// Result of `cairn admin config set` or `unset`, with the word for what it did.
+struct Changed<'a> {
+    verb: &'static str,
+    outcome: &'a ChangeOutcome,
+}
+
 /// Result of `cairn admin config check`.
 #[derive(Serialize)]
 struct CheckedFile {
@@ -154,7 +160,18 @@ fn send(cli: &Cli, mut change: Change) -> Result<()> {
         change.yes |= yes;
         outlast_start(|| block_on(cli.api.post(CHANGE_PATH, &change)))
     })?;
-    cli.print(&outcome, || outcome.text())
+    let verb = if change.set.is_empty() {
+        "removed"
+    } else {
+        "changed"
+    };
+    cli.print(&outcome, || {
+        Changed {
+            verb,
+            outcome: &outcome,
+        }
+        .text()
+    })
 }
 
 /// Repeats a change for as long as the store replies that it cannot take one yet, and so has changed nothing.
@@ -256,20 +273,21 @@ impl Text for SettingsReport {
     }
 }
 
-impl Text for ChangeOutcome {
+impl Text for Changed<'_> {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for line in &self.tried {
+        let Self { verb, outcome } = self;
+        for line in &outcome.tried {
             writeln!(f, "{}", printable::line(line))?;
         }
-        if self.changed.is_empty() {
+        if outcome.changed.is_empty() {
             writeln!(
                 f,
                 "nothing was changed: the settings were like that already"
             )?;
         } else {
-            writeln!(f, "changed {}", printable::line(&self.changed.join(", ")))?;
+            writeln!(f, "{verb} {}", printable::line(&outcome.changed.join(", ")))?;
         }
-        write_warnings(&self.warnings, f)
+        write_warnings(&outcome.warnings, f)
     }
 }
 
