@@ -170,6 +170,8 @@ impl AdminClient {
         let (code, mut text) = refusal.unwrap_or_default();
         if self.are_keys_guessed {
             text.push_str(" No keys were given: set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY. If the server runs as a service, use `sudo cairn admin`. Otherwise, run the command as the user of the server, with its --config.");
+        } else if code == Some(ErrorCode::WrongKey) {
+            text.push_str(" After a rotation, put the new root keys into CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY, or unset these.");
         }
         Err(CommandError::Refused {
             status: StatusCode::FORBIDDEN,

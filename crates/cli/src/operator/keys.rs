@@ -50,9 +50,10 @@ pub(crate) enum KeyCommand {
     Disable(KeyName),
     /// Make a disabled key usable again.
     Enable(KeyName),
-    /// List the secrets that the store keeps, without their values.
+    /// List all secrets that the store keeps now, without their values.
     ///
-    /// A master key opens them in every backup and database file of its time. If it has leaked, replace them.
+    /// A master key opens those of its time in every backup and database file. The list also has the secrets that are
+    /// newer than the last rotation.
     Secrets,
     /// Write the master key from the server's memory back to its file.
     ///
@@ -121,30 +122,33 @@ pub(super) fn run(cli: &Cli, command: Option<&KeyCommand>) -> Result<ExitCode> {
 
 /// Names a group of secrets, with the way to replace them.
 pub(super) fn secret_line(group: &SecretGroup) -> String {
-    let (title, remedy) = match group.kind {
-        SecretKind::ClusterKeys => ("cluster keys", "`cairn admin key rotate NAME`"),
-        SecretKind::RootAccessKeys => (
-            "further keys of the root user",
-            "`cairn admin access-key delete KEY`",
-        ),
-        SecretKind::AccessKeys => (
-            "access keys of users and accounts",
-            "`cairn admin access-key create`, then `delete`",
-        ),
-        SecretKind::Settings => (
-            "settings",
-            "get a new secret from its receiver, then `cairn admin config set NAME=-`",
-        ),
-        SecretKind::Topics => ("URLs of topics", "their owners set new ones"),
-        SecretKind::Imports => (
-            "keys of the sources of imports",
-            "replace them at the source",
-        ),
+    let remedy = match group.kind {
+        SecretKind::ClusterKeys => "`cairn admin key rotate NAME`",
+        SecretKind::RootAccessKeys => "`cairn admin access-key delete KEY`",
+        SecretKind::AccessKeys => "`cairn admin access-key create`, then `delete`",
+        SecretKind::Settings => {
+            "get a new secret from its receiver, then `cairn admin config set NAME=-`"
+        }
+        SecretKind::Topics => "their owners set new ones",
+        SecretKind::Imports => "replace them at the source",
+    };
+    format!("{} ({remedy})", secret_names(group))
+}
+
+/// Names a group of secrets.
+pub(super) fn secret_names(group: &SecretGroup) -> String {
+    let title = match group.kind {
+        SecretKind::ClusterKeys => "cluster keys",
+        SecretKind::RootAccessKeys => "further keys of the root user",
+        SecretKind::AccessKeys => "access keys of users and accounts",
+        SecretKind::Settings => "settings",
+        SecretKind::Topics => "URLs of topics",
+        SecretKind::Imports => "keys of the sources of imports",
     };
     let names = printable::line(&group.names.join(", "));
     match group.count.saturating_sub(group.names.len()) {
-        0 => format!("{title} ({remedy}): {names}"),
-        more => format!("{title} ({remedy}): {names} and {more} more"),
+        0 => format!("{title}: {names}"),
+        more => format!("{title}: {names} and {more} more"),
     }
 }
 

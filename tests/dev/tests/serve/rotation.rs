@@ -64,7 +64,9 @@ fn old_master_key_stays_while_a_kept_backup_needs_it() {
     assert!(both.ends_with(&old_key) && both != old_key);
     let needed = status_now(&server)["full_backup"]["older_master_keys"].take();
     assert_eq!(needed, json!([rotated["master_keys"][1]]));
-    assert_eq!(run(&server, "rotate master-key --finish", 0), rotated);
+    let finished = run(&server, "rotate master-key --finish", 0);
+    assert_eq!(finished["master_keys"], rotated["master_keys"]);
+    assert!(rotated["secrets"].is_array() && finished["secrets"].is_null());
     assert_eq!(read(&file), both);
 }
 

@@ -34,7 +34,7 @@ pub(super) fn rotate(site: &dyn Site, waiter: &Waiter, makes_key: bool) -> Resul
         None => current_key(&status, &present)?,
     };
     if !present.contains(&first) {
-        request_copy(&next)?;
+        request_copy(&next, &files.main)?;
     }
     let mut keys = vec![first];
     append(&mut keys, &present);
@@ -56,7 +56,10 @@ pub(super) fn rotate(site: &dyn Site, waiter: &Waiter, makes_key: bool) -> Resul
     waiter.until(|| require_unloaded(&site.status()?, &unused))?;
     next.remove()?;
     let mut outcome = outcome(&files.main, &status, &kept, &unused);
-    outcome.add_opened_secrets(site.secrets());
+    // Long after a rotation, the store also has secrets that the old key has never protected.
+    if makes_key {
+        outcome.add_opened_secrets(site.secrets());
+    }
     Ok(outcome)
 }
 
@@ -115,9 +118,10 @@ fn current_key(status: &ClusterStatus, present: &[MasterKey]) -> Result<MasterKe
 }
 
 /// Reminds the operator to save the new key before anything depends on it. In a terminal, waits for that.
-fn request_copy(next: &StoredFile) -> Result<()> {
+fn request_copy(next: &StoredFile, main: &StoredFile) -> Result<()> {
     report_line(&format!(
-        "The new master key is in {next}. Copy it to your safe place now: no object can be read without it."
+        "The new master key is in {next}, and once the command ends, in {main}. Copy it to your safe place: no object can \
+         be read without it."
     ));
     if io::stdin().is_terminal() && io::stderr().is_terminal() {
         report_line("Press Enter when you have done that.");

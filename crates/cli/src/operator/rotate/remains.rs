@@ -4,15 +4,16 @@ use anyhow::Result;
 use cairn_admin::keys::secrets::{SecretGroup, SecretKind};
 
 use super::Outcome;
-use crate::operator::keys::secret_line;
+use crate::operator::keys::{secret_line, secret_names};
 
 impl Outcome {
     /// Adds the secrets that the old master key opens in earlier backups and database files.
     pub(super) fn add_opened_secrets(&mut self, secrets: Result<Vec<SecretGroup>>) {
         self.add_secrets(
-            "With an earlier backup or database file, the old key still opens the secrets below. If it has leaked, \
-             replace them in this order, and then copy each object onto itself:",
+            "With an earlier backup or database file, the old key opens every secret that the store had until now. If it \
+             has leaked, save this list, replace the secrets in this order, and see \"If the key has leaked\" in the manual:",
             secrets,
+            secret_line,
         );
     }
 
@@ -28,20 +29,25 @@ impl Outcome {
             groups
         });
         self.add_secrets(
-            "The keys below stay valid. If the old root keys have leaked, their holder may have made some of them:",
+            "The keys below stay valid. If the old root keys have leaked, remove those that you do not know with \
+             `cairn admin access-key delete KEY`:",
             access_keys,
+            secret_names,
         );
     }
 
-    fn add_secrets(&mut self, heading: &str, secrets: Result<Vec<SecretGroup>>) {
+    fn add_secrets(
+        &mut self,
+        heading: &str,
+        secrets: Result<Vec<SecretGroup>>,
+        describe: fn(&SecretGroup) -> String,
+    ) {
         match secrets {
             Ok(groups) => {
                 if !groups.is_empty() {
                     self.lines.push(heading.to_owned());
                 }
-                let lines = groups
-                    .iter()
-                    .map(|group| format!("- {}", secret_line(group)));
+                let lines = groups.iter().map(|group| format!("- {}", describe(group)));
                 self.lines.extend(lines);
                 self.secrets = Some(groups);
             }
@@ -72,7 +78,9 @@ mod tests {
         outcome.add_access_keys(Ok(groups.clone()));
         let text = outcome.lines.concat();
         assert!(
-            text.contains("FURTHER and 2 more") && !text.contains("smtp"),
+            text.contains("FURTHER and 2 more")
+                && !text.contains("smtp")
+                && !text.contains("create"),
             "{text}"
         );
         outcome.add_opened_secrets(Ok(groups));
