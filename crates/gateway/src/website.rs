@@ -123,12 +123,7 @@ impl Gateway {
         match parts.method {
             Method::GET | Method::HEAD => {}
             Method::OPTIONS => return self.preflight(&parts, &route).boxed().await,
-            _ => {
-                return Err(S3Error::new(Code::MethodNotAllowed)
-                    .detail("Method", parts.method.as_str())
-                    .detail("ResourceType", "OBJECT")
-                    .into());
-            }
+            _ => return Err(method_not_allowed(&parts.method).into()),
         }
         if let Some(response) = self.config.websites.redirect_to_https(url) {
             return Ok(response.map(ResponseBody::full));
@@ -225,6 +220,12 @@ fn without_s3_features(sent: &Parts) -> Parts {
         .collect::<HeaderMap>();
     parts.extensions.insert(ListenerKind::Website);
     parts
+}
+
+fn method_not_allowed(method: &Method) -> S3Error {
+    S3Error::new(Code::MethodNotAllowed)
+        .detail("Method", method.as_str())
+        .detail("ResourceType", "OBJECT")
 }
 
 fn built_in_page(

@@ -157,9 +157,7 @@ async fn begin(context: OperationContext<'_>) -> Result<Option<SlowOperation>, A
     let (from, mut response_headers) =
         find_source(context, &input.source, checks_tags, full_range).await?;
     // The encryption is not copied, so a version with SSE-KMS changes even if the request names none.
-    if !(from.version.headers.encryption.as_ref())
-        .is_some_and(|stored| matches!(stored.mode, EncryptionMode::Kms(_)))
-    {
+    if !has_kms_key(&from.version) {
         change?;
     }
     let len = from.version.len;
@@ -283,6 +281,11 @@ impl SlowCopy {
         let stored = commit(access, &mut self.object, staged).await?;
         Ok(completed(&access.rules(), &self.object, &stored))
     }
+}
+
+fn has_kms_key(version: &ObjectVersion) -> bool {
+    let encryption = version.headers.encryption.as_ref();
+    encryption.is_some_and(|stored| matches!(stored.mode, EncryptionMode::Kms(_)))
 }
 
 /// Returns the requested algorithm, or else that of the source, or else CRC-64/NVME.
