@@ -272,8 +272,8 @@ impl Input {
                 let secret = self.typed_secret(context).unwrap_or_default();
                 if !secret.is_empty() {
                     let sealer = &context.state().sealer;
-                    let sealed = sealer.seal(&self.purpose(context), secret.into_bytes());
-                    self.value = format!("{SEALED}{sealed}");
+                    let hidden = sealer.seal(&self.purpose(context), secret.into_bytes());
+                    self.value = format!("{SEALED}{hidden}");
                     words::secret_typed().clone_into(&mut self.hint);
                 }
             }
