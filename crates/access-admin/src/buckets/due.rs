@@ -70,12 +70,7 @@ impl Expiry<'_> {
     /// Returns the parts of the rule that delete more than a present rule of the bucket; `None` if there are none.
     pub fn beyond(mut self, settings: &BucketSettings) -> Option<Self> {
         for rule in rules_of(settings) {
-            let filter = &rule.filter;
-            let covers_keys = rule.is_enabled
-                && self.prefix.starts_with(filter.prefix())
-                && filter.tags.is_empty()
-                && filter.larger_than.or(filter.smaller_than).is_none();
-            if !covers_keys {
+            if !self.is_within(&rule) {
                 continue;
             }
             if let Some(Trigger::Days(present_days)) = rule.expiration {
@@ -88,6 +83,32 @@ impl Expiry<'_> {
             }
         }
         self.days.or(self.noncurrent_days).map(|_| self)
+    }
+
+    /// Returns the rule with the periods of the bucket's present rule for the same keys; `None` if there is none.
+    pub fn with_periods_of(self, settings: &BucketSettings) -> Option<Self> {
+        let mut rules = rules_of(settings).into_iter();
+        let rule =
+            rules.find(|rule| self.is_within(rule) && rule.filter.prefix() == self.prefix)?;
+        let age = rule.noncurrent_expiration;
+        Some(Self {
+            prefix: self.prefix,
+            days: match rule.expiration {
+                Some(Trigger::Days(days)) => Some(days),
+                Some(Trigger::Date(_)) | None => None,
+            },
+            noncurrent_days: age.map(|age| age.days),
+            keep_versions: age.and_then(|age| age.newer_versions).unwrap_or(0),
+        })
+    }
+
+    /// Whether a lifecycle rule applies to all versions that this rule applies to.
+    fn is_within(&self, rule: &Rule) -> bool {
+        let filter = &rule.filter;
+        rule.is_enabled
+            && self.prefix.starts_with(filter.prefix())
+            && filter.tags.is_empty()
+            && filter.larger_than.or(filter.smaller_than).is_none()
     }
 }
 

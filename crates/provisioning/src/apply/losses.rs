@@ -155,7 +155,10 @@ async fn take_from_bucket(
                 let mut harmless = Vec::new();
                 for rule in spec.expiry.take().unwrap_or_default() {
                     match of_rule(buckets, &rule, &current, deadline).await {
-                        Some(loss) => losses.push(loss),
+                        Some(loss) => {
+                            losses.push(loss);
+                            harmless.extend(with_present_periods(&rule, settings));
+                        }
                         None => harmless.push(rule),
                     }
                 }
@@ -179,6 +182,20 @@ async fn of_rule(
     let prefix = &rule.prefix;
     (due.objects > 0 || due.old_versions > 0 || !due.is_complete)
         .then(|| format!("the expiry with the prefix {prefix:?} deletes what is due: {due}"))
+}
+
+/// Returns a rule as the bucket has it now, so that it stays in effect while a stricter one waits for consent.
+fn with_present_periods(rule: &ExpiryRule, settings: &BucketSettings) -> Option<ExpiryRule> {
+    let present = Expiry::from(rule)
+        .with_periods_of(settings)
+        .unwrap_or_default();
+    let kept = ExpiryRule {
+        days: present.days,
+        noncurrent_days: present.noncurrent_days,
+        keep_versions: Some(present.keep_versions).filter(|count| *count > 0),
+        ..rule.clone()
+    };
+    kept.check().is_ok().then_some(kept)
 }
 
 /// Whether the default retention of `lock` is missing, shorter or easier to lift than that of the bucket.
