@@ -2,6 +2,7 @@
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::backup::describe_place;
+use cairn_admin_api::printable::quote;
 use cairn_census::backup_places::BackupPlaces;
 use cairn_config::store_wide::{Area, is_within};
 
@@ -47,8 +48,9 @@ impl Keeper {
         if let Some(left) = present.filter(|place| place.points > 0 && !returns(&place.location)) {
             lines.push(format!(
                 "this leaves behind {}: Cairn no longer checks or deletes them, and keeps the archived objects and \
-                 master keys that they may need until you run `cairn admin backup forget --place`",
-                describe_place(&left)
+                 master keys that they may need until you run `cairn admin backup forget --place {}`",
+                describe_place(&left),
+                quote(&left.location)
             ));
         }
         Ok(lines)

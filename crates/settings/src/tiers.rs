@@ -43,15 +43,15 @@ impl Keeper {
         next: &Record,
     ) -> Result<Vec<String>, ChangeError> {
         let affected = relocated(record, next);
+        let mut consequences = self.check_resumed(record, next, &affected).await?;
         if affected.is_empty() {
-            return Ok(Vec::new());
+            return Ok(consequences);
         }
         // A mistake in the settings is the more useful error.
         self.config_of(next, Area::Tiers)?;
         let layout = self.topology.refresh().await?;
         let inventory = TierInventory::take(&self.storage.meta, &layout).await?;
         let remaining = names(next);
-        let mut consequences = Vec::new();
         for tier in affected {
             if !remaining.contains(tier) {
                 self.check_removal(&layout, &inventory, tier).await?;
@@ -66,6 +66,32 @@ impl Keeper {
             }
         }
         Ok(consequences)
+    }
+
+    /// Returns a consequence for each suspended tier that a restored or copied store is to use again at the same place.
+    async fn check_resumed(
+        &self,
+        record: &Record,
+        next: &Record,
+        relocated: &BTreeSet<&str>,
+    ) -> Result<Vec<String>, ChangeError> {
+        let mut resumed = &names(record) - relocated;
+        resumed.retain(|tier| is_suspended(record, tier) && !is_suspended(next, tier));
+        if resumed.is_empty()
+            || History::load(&self.storage.records())
+                .await?
+                .cause
+                .is_none()
+        {
+            return Ok(Vec::new());
+        }
+        let describe = |tier: &str| {
+            format!(
+                "this store is a restored or copied one: if its original still uses tier {tier}, that loses the \
+                 archived objects that are deleted here, so give the tier another url instead"
+            )
+        };
+        Ok(resumed.into_iter().map(describe).collect())
     }
 
     /// Has all copies looked up after a tier has got another place, because `check_tiers` has tried only a sample.
@@ -174,6 +200,9 @@ impl Keeper {
             counted(contents.sample.len() as u64, "object")
         );
         let present_place = match self.find_missing(record, tier, &missing).await {
+            Ok(lost) if lost.len() < missing.len() && is_suspended(record, tier) => {
+                "keeps them, but is not in use".to_owned()
+            }
             Ok(lost) if lost.len() < missing.len() && self.may_be_trial().await? => {
                 "keeps them for the original of this store".to_owned()
             }
@@ -219,6 +248,10 @@ fn uncounted(tier: &str) -> ChangeError {
         "nothing was changed, because the versions in tier {tier} could not be counted in time: map no storage class to \
          it, run `cairn admin fsck`, and repeat the command"
     ))
+}
+
+fn is_suspended(record: &Record, tier: &str) -> bool {
+    record.suspended_sections().contains(section(tier).as_str())
 }
 
 fn section(tier: &str) -> String {

@@ -2,8 +2,9 @@
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::ConsumerStatus;
+use cairn_census::backup_places::BackupPlaces;
 use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
-use cairn_census::tiers::mapped_tiers;
+use cairn_census::tiers::{TierInventory, mapped_tiers};
 use cairn_cluster_client::{Buckets, QueryError, Schedule, WorkRecords};
 use cairn_status::inspect::feeds;
 use cairn_types::namespace::feed::ConsumerKind;
@@ -46,10 +47,13 @@ pub struct Promotion {
     pub lifecycle_buckets: Vec<String>,
     /// Notifications, replication and imports.
     pub consumers: Vec<ConsumerStatus>,
-    /// Cold tiers that the settings have, or to which storage classes are mapped.
+    /// Cold tiers that the settings have, that hold objects, or to which storage classes are mapped.
     pub tiers: Vec<String>,
     /// Place of the backup, unless that is on the store's own disks.
     pub backup: Option<String>,
+    /// Whether that place is a new one, and not the one that the store's original has used.
+    #[serde(default)]
+    pub is_backup_separate: bool,
     /// Description of another copy that was promoted after this one, and that this promotion makes quiet.
     pub displaced: Option<String>,
     /// Time of a fresh mark of the store's original, which may therefore still run, in milliseconds since 1970.
@@ -62,9 +66,9 @@ impl Promotion {
     pub fn effect_on_shared_tiers(&self) -> Option<String> {
         (!self.tiers.is_empty()).then(|| {
             format!(
-                "Any other copy that uses the tier {} loses the archived objects that are deleted here. To keep both \
-                 stores, give this one another place for each tier before its promotion, with \
-                 `cairn admin config set tiers.NAME.url=URL`.",
+                "Any other copy that uses the tier {} loses the archived objects that are deleted here. If the original \
+                 stays in use, each tier here needs a url of its own before the promotion: check that with \
+                 `cairn admin config show tiers`.",
                 self.tiers.join(" or ")
             )
         })
@@ -109,12 +113,19 @@ pub(crate) async fn promote(
     let nodes = admin.settings.survey().await;
     let configured = nodes.known().flat_map(|(_, view)| view.tiers.clone());
     let mapped = mapped_tiers(&layout).into_iter().map(str::to_owned);
-    let mut tiers: Vec<String> = configured.chain(mapped).collect();
+    // The settings lack a tier whose pins are missing.
+    let inventory = TierInventory::take(&manager.meta, &layout).await;
+    let filled = inventory.unwrap_or_default().tiers.into_keys();
+    let mut tiers: Vec<String> = configured.chain(mapped).chain(filled).collect();
     tiers.sort();
     tiers.dedup();
     let backup = backup::show(admin).await?;
     let history = History::load(&WorkRecords::new(manager.meta.clone())).await?;
+    let known = BackupPlaces::load(&WorkRecords::new(manager.meta.clone())).await?;
+    let is_new =
+        |location: &str| known.present.is_some() && known.all().all(|place| !place.is_at(location));
     let promotion = Promotion {
+        is_backup_separate: backup.location.as_deref().is_some_and(is_new),
         original_active_ms: fresh_mark_of_original(&history, now.as_millis()),
         displaced: successor(history),
         is_dry_run: request.is_dry_run,

@@ -42,7 +42,7 @@ pub struct RecoverArguments {
     /// Agree to what is proposed. This does not decide whether the store is the real one.
     #[arg(long, help_heading = ANSWERS)]
     pub yes: bool,
-    /// Declare the store to be the real one. Never give this to a trial whose original is in use.
+    /// Declare the store to be the real one. Never give this to a copy that shares places with an original in use.
     #[arg(long, help_heading = ANSWERS)]
     pub real: bool,
     /// Print the result as JSON, and wait for no answer.

@@ -63,7 +63,7 @@ impl Text for AlertsReport {
         } else if self.is_quiet {
             writeln!(
                 f,
-                "nothing is sent, because the store is quiet: if it is the real one, run `cairn recover --real`\n"
+                "nothing is sent until a client writes, because the store is quiet: if it is the real one, run `cairn recover --real`\n"
             )?;
         } else if let Some(sender) = &self.status.sender {
             writeln!(f, "sent by {}\n", printable::line(sender))?;

@@ -208,7 +208,7 @@ fn settle(admin: &LocalAdmin, status: &ClusterStatus, dialog: &mut Dialog<'_>) -
     } else if arguments.real || (!arguments.yes && dialog.confirm("Is this now the real store?")?) {
         make_real(admin, &promotion, dialog)?;
     } else {
-        dialog.show("Until then, it only serves reads and writes. To decide, repeat this command, or add --real.");
+        dialog.show("Until then, it only serves reads and writes. To decide, repeat this command in a terminal, or add --real.");
     }
     Ok(())
 }
@@ -305,7 +305,12 @@ fn effects(promotion: &Promotion, source: Option<&str>) -> String {
         "If this is the real store, it will:\n  {}",
         work.join("\n  ")
     )];
-    if let Some(place) = &promotion.backup {
+    if promotion.is_backup_separate {
+        lines.push(
+            "It has a backup.destination of its own, so the backups of its original go on."
+                .to_owned(),
+        );
+    } else if let Some(place) = &promotion.backup {
         lines.push(format!(
             "Any other copy that uses {place} then stops its backups. So a trial must not become the real store. To keep \
              it as a store of its own, first run `cairn admin config set backup.destination=PLACE`."
@@ -314,7 +319,7 @@ fn effects(promotion: &Promotion, source: Option<&str>) -> String {
             source.filter(|source| !place.starts_with(source.trim_end_matches('/')))
         {
             lines.push(format!(
-                "Warning: the store was restored from {source}. If its backups belong there now, set backup.destination."
+                "Warning: the store was restored from {source}. If it replaces its original, and its backups belong there now, set backup.destination."
             ));
         }
     }

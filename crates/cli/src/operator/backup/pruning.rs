@@ -109,11 +109,19 @@ fn forget_place(cli: &Cli, location: &str, arguments: &ForgetArguments) -> Resul
         !places.is_empty(),
         "the backup has no such former place: `cairn admin backup` lists them"
     );
+    let locked = places.iter().filter(|_| consent.dry_run).find(|place| {
+        let until_ms = place.end_of_locks_ms();
+        until_ms.is_some_and(|until_ms| until_ms > backup.now_ms)
+    });
+    if let Some(place) = locked {
+        bail!("cannot give up {}", describe_place(place));
+    }
     let described: Vec<String> = places.iter().map(describe_place).collect();
     let text = |verb: &str| {
         format!(
             "{verb} {}: the archived objects that only they need are deleted from the cold tiers, and their master \
-             keys no longer count as needed\n",
+             keys no longer count as needed. The files there stay: do not delete them while another store, such as the \
+             original of this one, uses that place.\n",
             described.join(", and ")
         )
     };

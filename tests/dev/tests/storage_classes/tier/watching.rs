@@ -217,4 +217,6 @@ fn assert_copy_can_leave_the_tier(original: &Server, scratch: &Scratch) {
     let refusal = copy.admin(&["config", "set", &url]).stderr;
     assert!(refusal.contains("keeps them for the original"), "{refusal}");
     run(&copy, &format!("config set {url} --yes"), 0);
+    let planned = run(&copy, "promote --dry-run", 0);
+    assert_eq!(planned["is_backup_separate"], false, "{planned}");
 }
