@@ -82,7 +82,7 @@ impl BackupPlaces {
     /// When the root group does not reply, or the record is malformed.
     pub async fn load(records: &WorkRecords) -> Result<Self, QueryError> {
         let (stored, last) =
-            futures::try_join!(records.get(RECORD), records.get(LAST_POINT_RECORD))?;
+            futures::future::try_join(records.get(RECORD), records.get(LAST_POINT_RECORD)).await?;
         let mut places = Self::default();
         if let Some(stored) = stored {
             places = serde_json::from_slice(&stored).map_err(|error| QueryError::Unavailable {
@@ -94,7 +94,16 @@ impl BackupPlaces {
         if let Some(last) = last.and_then(|last| serde_json::from_slice::<LastPoint>(&last).ok()) {
             places.add_last_point(&last.location, last.id.number, last.locked_until_ms);
         }
+        // An earlier release has recorded only the last point, and no decision to end the backups.
+        if !places.is_stored() {
+            places.present = places.former.pop();
+        }
         Ok(places)
+    }
+
+    /// Whether the record existed when it was read.
+    pub fn is_stored(&self) -> bool {
+        !self.stored.is_empty()
     }
 
     /// Stores the changes since `load`, if there are any.

@@ -333,7 +333,7 @@ pub(crate) async fn prune(admin: &Admin, order: PruneOrder) -> Result<(), Change
 pub(super) async fn remember_place(manager: &ClusterManager) -> Result<(), ChangeError> {
     let records = WorkRecords::new(manager.meta.clone());
     let known = BackupPlaces::load(&records).await?;
-    if known.present.is_none() && !known.former.is_empty() {
+    if !known.is_stored() && known.present.is_some() {
         known.store(&records).await?;
     }
     Ok(())
