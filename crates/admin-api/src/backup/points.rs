@@ -49,6 +49,8 @@ pub struct PointSummary {
     pub is_of_present_history: bool,
     /// Descriptions of damage, and of the objects that the point lacks.
     pub defects: Vec<String>,
+    /// Ids of the master keys that the point needs, other than the one that the store now encrypts with.
+    pub old_master_keys: Vec<String>,
     /// Time since which every file of the point has been read back; `None` if some never were, or are damaged.
     pub verified_ms: Option<u64>,
     /// Whether single buckets and files can be restored from the point. Those of earlier releases are restored whole.

@@ -105,7 +105,10 @@ async fn summarize(
     }
     defects.extend(lacking_given_up(&point));
     defects.extend(lacking_imports(&point));
+    let mut old_master_keys = point.master_keys();
+    old_master_keys.remove(&archive.key_id().to_string());
     Ok(PointSummary {
+        old_master_keys: Vec::from_iter(old_master_keys),
         time_ms: point.time_ms,
         len_bytes: point.len_bytes,
         objects: point.objects,

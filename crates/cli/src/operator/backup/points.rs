@@ -58,6 +58,8 @@ fn notes(point: &PointSummary) -> Option<String> {
     if !point.can_browse && notes.is_empty() {
         notes.push("of an earlier release: restores only as a whole".to_owned());
     }
+    let keys = point.old_master_keys.iter();
+    notes.extend(keys.map(|id| format!("needs the old master key {id}")));
     if !point.is_of_present_history {
         notes.push("of another history of the store".to_owned());
     }
@@ -67,6 +69,15 @@ fn notes(point: &PointSummary) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn point_names_the_old_key_that_it_needs() {
+        let point = PointSummary {
+            old_master_keys: vec!["0f".to_owned()],
+            ..PointSummary::default()
+        };
+        assert!(notes(&point).unwrap().contains("old master key 0f"));
+    }
 
     #[test]
     fn unreadable_point_has_no_size() {
