@@ -110,7 +110,9 @@ fn callers_of_the_matrix_lack_only_the_withheld_permission() {
 /// Starts a server with a target that notifications can name. No case sends an event to it.
 fn server_with_target(label: &str) -> (Scratch, Server) {
     let scratch = Scratch::new(label);
-    let options = Options::new(&scratch, scratch.disks(1));
+    // By default, `ListBuckets` needs its permission only from a caller who may use no bucket.
+    let options =
+        Options::new(&scratch, scratch.disks(1)).env("CAIRN_S3_LIST_USABLE_BUCKETS", "off");
     let url = format!("http://{}/unused", options.console);
     let options = options
         .env("CAIRN_EVENTS_TARGETS_UNUSED_TYPE", "webhook")

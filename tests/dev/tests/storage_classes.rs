@@ -25,6 +25,7 @@ const CLASS: &str = "x-amz-storage-class";
 fn with_short_days(options: Options) -> Options {
     options
         .env("CAIRN_LIFECYCLE_DAY", "200ms")
+        .env("CAIRN_TEST_SHORT_DAYS", "1")
         .env("CAIRN_STORAGE_READ_GRACE_MS", "1500")
 }
 
