@@ -32,6 +32,7 @@ use cairn_meta::RestoreTarget;
 use cairn_runtime::SystemClock;
 use cairn_types::account::CanonicalId;
 
+pub use cairn_census::restore::ReplacedStore;
 pub use copies::ReadableCopies;
 pub use directories::{NewDirectories, REPLACED_FOLDER, check_complete};
 pub use job::{OpenPlace, RestoreJob, last_restore};

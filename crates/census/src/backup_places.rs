@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 /// Name of the record of the last point that was written or restored. `cairn_backup` defines its content.
 pub const LAST_POINT_RECORD: &str = "last-backup";
 
-const RECORD: &str = "backup-places";
+/// Name of the record with the [`BackupPlaces`].
+pub const PLACES_RECORD: &str = "backup-places";
 
 /// Maximum number of former places. Beyond it, the earliest ones share an entry.
 const FORMER_MAX: usize = 100;
@@ -82,16 +83,25 @@ impl BackupPlaces {
     /// When the root group does not reply, or the record is malformed.
     pub async fn load(records: &WorkRecords) -> Result<Self, QueryError> {
         let (stored, last) =
-            futures::future::try_join(records.get(RECORD), records.get(LAST_POINT_RECORD)).await?;
+            futures::future::try_join(records.get(PLACES_RECORD), records.get(LAST_POINT_RECORD))
+                .await?;
+        Self::parse(stored.as_deref(), last.as_deref()).map_err(|error| QueryError::Unavailable {
+            group: GroupId::ROOT,
+            reason: format!("read the record of the backup's places: {error}"),
+        })
+    }
+
+    /// Like `load`, with the contents of `PLACES_RECORD` and `LAST_POINT_RECORD`.
+    ///
+    /// # Errors
+    /// When the first is malformed.
+    pub fn parse(stored: Option<&[u8]>, last: Option<&[u8]>) -> serde_json::Result<Self> {
         let mut places = Self::default();
         if let Some(stored) = stored {
-            places = serde_json::from_slice(&stored).map_err(|error| QueryError::Unavailable {
-                group: GroupId::ROOT,
-                reason: format!("read the record of the backup's places: {error}"),
-            })?;
-            places.stored = stored;
+            places = serde_json::from_slice(stored)?;
+            places.stored = Bytes::copy_from_slice(stored);
         }
-        if let Some(last) = last.and_then(|last| serde_json::from_slice::<LastPoint>(&last).ok()) {
+        if let Some(last) = last.and_then(|last| serde_json::from_slice::<LastPoint>(last).ok()) {
             places.add_last_point(&last.location, last.id.number, last.locked_until_ms);
         }
         // An earlier release has recorded only the last point, and no decision to end the backups.
@@ -115,7 +125,37 @@ impl BackupPlaces {
         if value == self.stored {
             return Ok(());
         }
-        records.replace(RECORD, self.stored, value).await
+        records.replace(PLACES_RECORD, self.stored, value).await
+    }
+
+    /// Returns the places with points, for a store that is restored from `source` in place of this one.
+    pub fn into_others(mut self, source: &str) -> Vec<KnownPlace> {
+        self.present.take_if(|place| place.is_at(source));
+        self.leave();
+        self.former
+    }
+
+    /// Stores those places as former ones, unless they are known. Only a running restore may call this, because it
+    /// overwrites a concurrent change.
+    ///
+    /// # Errors
+    /// See `MutateError`.
+    pub async fn inherit(
+        mut self,
+        others: &[KnownPlace],
+        records: &WorkRecords,
+    ) -> Result<(), MutateError> {
+        self.former.retain(|place| {
+            let mut others = others.iter();
+            !others.any(|other| {
+                other.is_at(&place.location) && other.newest_point == place.newest_point
+            })
+        });
+        self.former.extend_from_slice(others);
+        self.limit();
+        records
+            .put(PLACES_RECORD, crate::reports::encode(&self))
+            .await
     }
 
     /// Returns the former places, and then the present one.
@@ -305,6 +345,15 @@ mod tests {
             places.enter(KnownPlace::at(location), &[1].into(), 0);
             assert!(places.former.is_empty());
         }
+    }
+
+    #[test]
+    fn restore_inherits_all_places_but_the_destination_that_it_reads() {
+        let mut places = BackupPlaces::default();
+        look(&mut places, "/a", &[1]);
+        look(&mut places, "/b", &[2]);
+        assert_eq!(places.clone().into_others("/a").len(), 2);
+        assert_eq!(places.into_others("/b/").len(), 1);
     }
 
     #[test]

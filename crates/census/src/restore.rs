@@ -17,6 +17,8 @@ use cairn_types::storage_class::ClassTarget;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::backup_places::{BackupPlaces, KnownPlace};
+
 const PREFIX: &str = "full-restore/";
 /// Name of the work record with the [`RestorePlan`].
 pub const PLAN_RECORD: &str = "full-restore/plan";
@@ -60,10 +62,26 @@ pub struct RestorePlan {
     pub retention_ms: Option<u64>,
     /// Numbers of days, weeks and months of `backup.keep`, each chosen in the same way.
     pub kept_periods: [u16; 3],
+    /// Other places with points, which the store that the restore replaces has known.
+    pub other_places: Vec<KnownPlace>,
     /// First and last ids of ranges that include all placement groups of the original.
     pub former_groups: Vec<(u32, u32)>,
     /// Storage classes that the original had mapped to pools.
     pub former_classes: Vec<FormerClass>,
+}
+
+/// Facts from the readable metadata of the store that a restore replaces, which an earlier point lacks.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ReplacedStore {
+    /// Id of that store; empty if there is none.
+    pub cluster: String,
+    /// Places that have its points.
+    pub places: BackupPlaces,
+    /// Stored `backup.retention` in milliseconds.
+    pub retention_ms: Option<u64>,
+    /// Numbers of days, weeks and months of `backup.keep`.
+    pub kept_periods: [u16; 3],
 }
 
 /// Pool of a storage class in the original.

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 
 use anyhow::{Context, Result};
 use cairn_backup::points::PointListing;
-use cairn_backup::restore::{RestoreJob, RestoreSource, last_restore};
+use cairn_backup::restore::{ReplacedStore, RestoreJob, RestoreSource, last_restore};
 use cairn_config::Config;
 use cairn_config::store_wide::{Area, RETENTION};
 use cairn_crypto::KeyRing;
@@ -47,6 +47,7 @@ pub fn source(
         std::path::absolute(&section.ca_file)?.display().to_string()
     };
     Ok(RestoreSource {
+        replaced: ReplacedStore::default(),
         store: location.open(),
         place: section.place().to_owned(),
         ca_file,

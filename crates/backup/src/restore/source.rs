@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_admin_api::units::{Seconds, Size, Time, objects_or_parts};
-use cairn_census::restore::RestorePlan;
+use cairn_census::restore::{ReplacedStore, RestorePlan};
 use cairn_crypto::KeyRing;
 use cairn_meta::{BackupStore, RestoreTarget};
 
@@ -27,6 +27,8 @@ pub struct RestoreSource {
     pub point: Option<String>,
     /// Value of `backup.retention` if a file or a variable pins it. Otherwise the store keeps that of the original.
     pub pinned_retention: Option<Duration>,
+    /// Store in whose place the point is restored.
+    pub replaced: ReplacedStore,
     /// Receiver of the lines for the operator.
     pub show: fn(&str),
 }
@@ -61,10 +63,17 @@ impl RestoreSource {
             ));
         }
         let newest = self.newest_after(archive, point).await?;
-        let (retention_ms, kept_periods) = longer_retention(point, newest.as_ref());
+        let replaced = Some(self.replaced.clone());
+        let replaced = replaced.filter(|store| store.cluster == archive.cluster.to_string());
+        let replaced = replaced.unwrap_or_default();
+        let (retention_ms, mut kept_periods) = longer_retention(point, newest.as_ref());
+        let retention_ms = retention_ms.max(replaced.retention_ms);
+        for (count, present) in kept_periods.iter_mut().zip(replaced.kept_periods) {
+            *count = present.max(*count);
+        }
         if (retention_ms, kept_periods) != longer_retention(point, None) {
             (self.show)(
-                "The store's newest backup was made with a longer retention, which the restored store takes over.",
+                "The store has had a longer retention since this backup, which the restored store takes over.",
             );
         }
         if let Some(warning) = self
@@ -84,6 +93,7 @@ impl RestoreSource {
             began_ms: target.now.as_millis(),
             retention_ms,
             kept_periods,
+            other_places: replaced.places.into_others(&archive.location()),
             total_bytes: blob_volumes(point).iter().map(|(_, len)| len).sum(),
             ..RestorePlan::leaving(&draft.report().topology)
         };

@@ -40,6 +40,7 @@ async fn point_comes_back_on_new_disks_as_a_quiet_store() {
 
     let directory = tempfile::tempdir().unwrap();
     let source = RestoreSource {
+        replaced: super::ReplacedStore::default(),
         store: Location::Directory(place.path().to_owned()).open(),
         place: place.path().display().to_string(),
         ca_file: String::new(),

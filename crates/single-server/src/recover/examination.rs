@@ -6,8 +6,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
 use cairn_backup::restore::{StoppedServer, are_enough_disks};
-use cairn_census::restore::{PLAN_RECORD, RestorePlan};
+use cairn_census::backup_places::{BackupPlaces, LAST_POINT_RECORD, PLACES_RECORD};
+use cairn_census::restore::{PLAN_RECORD, ReplacedStore, RestorePlan};
 use cairn_cli::operator::block_on;
+use cairn_config::store_wide::{KEEP, RETENTION};
+use cairn_config::{Keep, Period};
 use cairn_crypto::{KeyRing, MasterKey};
 use cairn_meta::{ReplicaSurvey, Salvage};
 use cairn_runtime::error_chain;
@@ -43,6 +46,8 @@ pub(super) struct Examination {
     pub(super) facts: Facts,
     pub(super) keys: MasterKeys,
     pub(super) place: Place,
+    /// Backups and retention according to the newest readable copy of the metadata.
+    pub(super) replaced: ReplacedStore,
     /// Present directories of the history to keep.
     pub(super) present: Vec<PathBuf>,
     /// Locked disks, so that no server starts between the examination and the change; `None` if no disk is left.
@@ -67,6 +72,7 @@ impl Examination {
             },
             keys: MasterKeys::find(server, config.data_directories()),
             place: Place::named(server)?,
+            replaced: ReplacedStore::default(),
             present: Vec::new(),
             stopped: None,
             cluster: None,
@@ -165,18 +171,26 @@ impl Examination {
     /// Reads each copy of the metadata. The newest one completes the place of the backup.
     fn read_copies(&mut self, disks: &BTreeSet<DiskId>) -> Result<()> {
         let mut stored = Vec::new();
+        let mut stores = Vec::new();
+        let names = [
+            PLAN_RECORD,
+            cairn_settings::RECORD,
+            PLACES_RECORD,
+            LAST_POINT_RECORD,
+        ];
         for directory in &self.present {
             let meta = directory.join("meta");
             if !has_entries(&meta) {
                 continue;
             }
-            match ReplicaSurvey::take(&meta, &[PLAN_RECORD, cairn_settings::RECORD]) {
+            match ReplicaSurvey::take(&meta, &names) {
                 Ok(survey) => {
                     let copy = describe_copy(directory, &survey, disks);
                     let settings = record(&survey, cairn_settings::RECORD);
                     stored.extend(
                         settings.map(|settings| (copy.progress(), Place::stored(settings))),
                     );
+                    stores.push((copy.progress(), describe_store(&survey)));
                     let mut secrets = survey.sealed_secrets.iter();
                     self.facts.has_wrong_key_copy |=
                         secrets.any(|sealed| self.keys.displace_key_of(sealed));
@@ -189,6 +203,8 @@ impl Examination {
                 }
             }
         }
+        let newest = stores.into_iter().max_by_key(|(progress, _)| *progress);
+        self.replaced = newest.map_or_default(|(_, store)| store);
         if let Some((_, place)) = stored.into_iter().max_by_key(|(progress, _)| *progress) {
             self.place = self.place.clone().or(place);
         }
@@ -329,4 +345,21 @@ fn check_machine(reason: &str, copy: &str) -> Result<()> {
         "cannot examine {copy}, and nothing was changed: {reason}"
     );
     Ok(())
+}
+
+/// Reads the facts about the backups that a restore of an earlier point must not lose.
+fn describe_store(survey: &ReplicaSurvey) -> ReplacedStore {
+    let text = |name| cairn_settings::stored_text(record(survey, cairn_settings::RECORD)?, name);
+    let retention = text(RETENTION).and_then(|text| text.parse::<Period>().ok());
+    let keep = text(KEEP).and_then(|text| Keep::parse(&text));
+    let places = BackupPlaces::parse(
+        record(survey, PLACES_RECORD),
+        record(survey, LAST_POINT_RECORD),
+    );
+    ReplacedStore {
+        cluster: survey.topology.cluster.to_string(),
+        places: places.unwrap_or_default(),
+        retention_ms: retention.map(|period| cairn_runtime::millis(period.get())),
+        kept_periods: keep.map_or_default(|keep| [keep.daily, keep.weekly, keep.monthly]),
+    }
 }

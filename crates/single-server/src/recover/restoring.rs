@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use cairn_admin_api::units::{Time, objects_or_parts};
 use cairn_backup::restore::REPLACED_FOLDER;
+use cairn_census::restore::ReplacedStore;
 use cairn_config::{Aliases, Config, Environment, RootKeys};
 use cairn_crypto::KeyRing;
 use cairn_runtime::{SystemClock, Tasks, atomic_file};
@@ -34,6 +35,7 @@ const NEEDS_SAME_KEYS: &str = "cannot continue the restore, which needs any --ma
 #[serde(default)]
 struct RestoreOrder {
     place: Place,
+    replaced: ReplacedStore,
     /// Number of the point; `None` for a restore that `cairn restore` has begun.
     point: Option<u64>,
     /// Time of that point in milliseconds since 1970.
@@ -131,6 +133,7 @@ impl RestoreOrder {
         let is_added = |path: &PathBuf| server.configured_directories().all(|own| own != path);
         Some(Self {
             place: examination.place.clone(),
+            replaced: examination.replaced.clone(),
             point: Some(facts.backup.found()?.point.number),
             until_ms: facts.backup.found().map(|backup| backup.point.time_ms),
             added: usable
@@ -160,9 +163,10 @@ impl RestoreOrder {
         // The operator may have changed the point since. Only `latest` must keep the meaning that it had at first.
         let typed = server.arguments.point.as_deref();
         let named = typed.filter(|name| *name != "latest");
-        let source = self
+        let mut source = self
             .place
             .source(server, keys, named.or(point.as_deref()))?;
+        source.replaced = self.replaced.clone();
         let mut config = self.place.config(server);
         config.set_data_directories([config.data_directories(), &self.added].concat());
         config.cluster.master_key_file.clear();

@@ -3,6 +3,7 @@
 
 use anyhow::{Context, Result};
 use cairn_census::GivenUp;
+use cairn_census::backup_places::BackupPlaces;
 use cairn_census::conversion::Conversion;
 use cairn_census::restore::{RestorePlan, RestoreProgress};
 use cairn_cluster_client::topology::Layout;
@@ -60,6 +61,10 @@ pub(super) async fn run(
     }
     tiers::compare(job, &mut result).await?;
     LastPoint::record(&job.meta, archive, point).await?;
+    if !plan.other_places.is_empty() {
+        let places = BackupPlaces::load(&records).await?;
+        places.inherit(&plan.other_places, &records).await?;
+    }
     // The new disks have no shards of lost objects that the collector would have to leave.
     let collector_on = MaintenanceMutation::SetControl(Control::CollectorOff(false));
     job.meta.maintain(collector_on).await?;
