@@ -201,6 +201,7 @@ impl Contents {
     }
 
     fn lifecycle(&self) -> Reply {
+        self.require("GetLifecycleConfiguration")?;
         let missing = (404, "NoSuchLifecycleConfiguration");
         let prefix = self.expiring_prefix.ok_or(missing)?;
         Ok(Bytes::from(format!(

@@ -103,6 +103,7 @@ async fn versioned_bucket_frees_deleted_files_or_names_the_lacking_permission() 
         (Some("DeleteObjectVersion"), Some(""), 3, false),
         (Some("DeleteObjectVersion"), None, 3, true),
         (Some("ListBucketVersions"), None, 3, true),
+        (Some("GetLifecycleConfiguration"), Some(""), 3, true),
     ] {
         let server = Arc::new(S3Server::default());
         server.0.lock().is_versioned = true;

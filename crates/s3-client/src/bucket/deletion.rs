@@ -1,7 +1,8 @@
 //! Deletion of named objects that also frees their space in a bucket with versioning.
 //!
 //! Only the versions of a name that the caller deletes go. Versions that somebody else has hidden stay, as their only
-//! way back. A lifecycle rule for noncurrent versions is the operator's choice to keep them for a while, and stands.
+//! way back. A lifecycle rule for noncurrent versions is the operator's choice to keep them for a while, and stands. If
+//! the key may not read the rules, there may be one, so the versions stay.
 
 use std::io;
 use std::time::Duration;
@@ -35,7 +36,7 @@ pub enum Space {
 #[derive(Clone, Copy)]
 pub(super) struct VersionExpiry {
     read_at: Instant,
-    has_rule: bool,
+    has_rule: Option<bool>,
 }
 
 impl Bucket {
@@ -47,7 +48,7 @@ impl Bucket {
         let is_versioned = self.version_expiry.lock().is_some();
         // Without a marker, an object stays visible until its space is free, so an interrupted deletion is repeated.
         if is_versioned
-            && !self.expires_versions().await?
+            && self.expires_versions().await? == Some(false)
             && self.delete_versions(name).await? == Space::Freed
         {
             return Ok(Space::Freed);
@@ -55,21 +56,22 @@ impl Bucket {
         let request = self.request(Method::DELETE, name);
         let response = if_found(self.client.send(request).await)?;
         let is_hidden = response.as_ref().is_some_and(Response::is_delete_marker);
-        if !is_hidden || self.expires_versions().await? {
+        if !is_hidden {
             return Ok(Space::Freed);
         }
-        if is_versioned {
-            return Ok(Space::Kept);
+        match self.expires_versions().await? {
+            Some(true) => Ok(Space::Freed),
+            Some(false) if !is_versioned => self.delete_versions(name).await,
+            Some(false) | None => Ok(Space::Kept),
         }
-        self.delete_versions(name).await
     }
 
-    /// Returns whether a lifecycle rule that the key may read expires the noncurrent versions under the prefix. Call
-    /// this only for a bucket with versioning.
+    /// Returns whether a lifecycle rule expires the noncurrent versions under the prefix; `None` if the key may not read
+    /// the rules. Call this only for a bucket with versioning.
     ///
     /// # Errors
     /// When the server does not reply, or fails.
-    pub async fn expires_versions(&self) -> io::Result<bool> {
+    pub async fn expires_versions(&self) -> io::Result<Option<bool>> {
         let known = *self.version_expiry.lock();
         if let Some(known) =
             known.filter(|known| timer_now() - known.read_at < polling::scaled(RULES_INTERVAL))
@@ -78,9 +80,10 @@ impl Bucket {
         }
         let request = Request::bucket(Method::GET, &self.name).flag("lifecycle");
         let has_rule = match self.client.send(request).await {
-            Ok(response) => has_expiry_rule(&response.body, &self.prefix),
+            Ok(response) => Some(has_expiry_rule(&response.body, &self.prefix)),
             Err(error) => match error.status().map(|status| status.as_u16()) {
-                Some(400 | 401 | 403 | 404 | 405 | 501) => false,
+                Some(401 | 403) => None,
+                Some(400 | 404 | 405 | 501) => Some(false),
                 _ => return Err(error.into()),
             },
         };
@@ -95,7 +98,7 @@ impl Bucket {
     /// # Errors
     /// When the server does not reply, fails, or does not permit the listing of versions.
     pub async fn keeps_space_of(&self, name: &str) -> io::Result<bool> {
-        if self.expires_versions().await? {
+        if self.expires_versions().await? == Some(true) {
             return Ok(false);
         }
         let versions = self.versions_of(name).await?;

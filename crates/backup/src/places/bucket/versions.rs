@@ -21,6 +21,10 @@ const PROBE: (&str, &str) = ("lock-probe", "null");
 const TO_FREE_SPACE: &str = "s3:ListBucketVersions or s3:DeleteObjectVersion, without which deletions free no space in \
                              this versioned bucket";
 
+/// Permission without which such a bucket may have a rule that is meant to keep the versions.
+const TO_READ_RULES: &str = "s3:GetLifecycleConfiguration, without which deletions leave all versions in this versioned \
+                             bucket";
+
 /// Length of the lock that a probe requests, in milliseconds.
 const PROBE_LOCK_MS: u64 = 60_000;
 
@@ -43,9 +47,8 @@ impl FileVersions for BucketStore {
     async fn examine(&self) -> io::Result<LockSupport> {
         let mut support = self.examine_reading().await?;
         if !support.has_object_lock && support.lacking_permissions.is_empty() {
-            if Box::pin(self.keeps_deleted_files()).await? {
-                support.lacking_permissions.push(TO_FREE_SPACE);
-            }
+            let lacking = Box::pin(self.lacking_to_free_space()).await?;
+            support.lacking_permissions.extend(lacking);
             return Ok(support);
         }
         let (name, version) = PROBE;
@@ -148,14 +151,20 @@ impl BucketStore {
         Ok(support)
     }
 
-    /// Whether the bucket keeps versions that neither the key nor a lifecycle rule removes.
-    async fn keeps_deleted_files(&self) -> io::Result<bool> {
-        if !self.bucket.seems_versioned().await? || self.bucket.expires_versions().await? {
-            return Ok(false);
+    /// Returns the permission whose lack may leave the versions of deleted files in the bucket for good.
+    async fn lacking_to_free_space(&self) -> io::Result<Option<&'static str>> {
+        if !self.bucket.seems_versioned().await? {
+            return Ok(None);
+        }
+        match self.bucket.expires_versions().await? {
+            None => return Ok(Some(TO_READ_RULES)),
+            Some(true) => return Ok(None),
+            Some(false) => {}
         }
         let (name, version) = PROBE;
-        Ok(is_denied(self.bucket.versions(name).try_next().await)?
-            || is_denied(self.delete_version(name, version).await)?)
+        let is_kept = is_denied(self.bucket.versions(name).try_next().await)?
+            || is_denied(self.delete_version(name, version).await)?;
+        Ok(is_kept.then_some(TO_FREE_SPACE))
     }
 
     /// Whether a file can be read, but not by the id of its current version. Some servers, among them Cairn, check
