@@ -152,9 +152,9 @@ impl Keeper {
                     ", which the original of this store may need too: first give the tier another url here"
                 }
                 0 => {
-                    ": they go with the last point that is older than their deletion. Wait for that, or run `cairn admin \
-                     backup now --wait`, and `cairn admin backup forget` for the older points and any former place. \
-                     The tier is then emptied within ten minutes"
+                    ": Cairn deletes them within ten minutes once no point of a backup is older than their deletion. To be \
+                     quicker than the retention, run `cairn admin backup now --wait`, and `cairn admin backup forget` \
+                     for older points and former places. If the tier's server is gone, first give it an empty bucket"
                 }
                 _ => {
                     ": delete them, after restoring those that you need and copying them to another storage class"

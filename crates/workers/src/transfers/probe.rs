@@ -90,7 +90,7 @@ impl Prober<'_> {
         Ok(has_probed)
     }
 
-    /// Removes the record of each tier that keeps no space any more, or is no longer configured. A tier is checked as
+    /// Removes the record of each tier that keeps no space any more, or was removed. A tier is checked as
     /// often as it is probed, and its record stays in doubt.
     async fn end_kept_space(&self, state: &TierState) -> Result<(), MutateError> {
         let Transfers { meta, tiers, .. } = self.transfers;
@@ -100,7 +100,11 @@ impl Prober<'_> {
                 .is_probe_due(tier, true, meta.clock().monotonic());
             let has_ended = match tiers.buckets.get(tier) {
                 Some(bucket) => is_due && matches!(bucket.keeps_space_of(copy).await, Ok(false)),
-                None => true,
+                // A tier that lacks only its pins stays in the report for as long as the store needs it.
+                None => state
+                    .tiers()
+                    .iter()
+                    .all(|compared| compared.counts.tier != *tier),
             };
             if has_ended {
                 TierState::store_kept(&self.records, tier, None).await?;

@@ -355,6 +355,12 @@ fn warning_of_kept_space_outlasts_a_restart_and_ends_with_a_rule_that_frees_it()
 
     let options = pair.server.options().clone();
     pair.server.kill();
+    let mut without_tier = options.clone();
+    let variables = &mut without_tier.environment;
+    variables.retain(|(name, _)| !name.starts_with("CAIRN_TIERS"));
+    let server = Server::start(&without_tier);
+    eventually(&server, || server.admin_status().contains("tier-missing"));
+    server.kill();
     pair.server = Server::start(&options);
     eventually(&pair.server, || warns(&pair.server));
 
