@@ -94,14 +94,10 @@ fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
     wait_for_conditions(&cluster, "storage-1", &["in", "in"]);
 
     let own_name = format!("storage-1:{}", text(&own));
-    cluster.admin_stdout(&[
-        "disk",
-        "remove",
-        &own_name,
-        "--yes",
-        "--wait",
-        "--timeout=2m",
-    ]);
+    let remove = |disk: &str| {
+        cluster.admin_stdout(&["disk", "remove", disk, "--yes", "--wait", "--timeout=2m"])
+    };
+    remove(&own_name);
     let is_closed = || {
         cluster
             .log_of("storage-1")
@@ -117,14 +113,7 @@ fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
     fs::create_dir(&newest).unwrap();
     cluster.admin_stdout(&["disk", "add", "storage-1", text(&newest)]);
     let new_name = format!("storage-1:{}", text(&new));
-    cluster.admin_stdout(&[
-        "disk",
-        "remove",
-        &new_name,
-        "--yes",
-        "--wait",
-        "--timeout=2m",
-    ]);
+    remove(&new_name);
     for removed in [&new, &own] {
         cluster.control("stop", &["storage-1"]);
         fs::remove_dir_all(removed).unwrap();

@@ -36,10 +36,10 @@ fn of_nodes(layout: &Layout, moves: &[PlannedMove]) -> Option<String> {
             survived_nodes(nodes.map(|node| node.id), parity)
         };
         let members = (0_u8..).zip(&group.members);
-        let moved: Vec<DiskId> = members
+        let next_members: Vec<DiskId> = members
             .map(|(shard, disk)| *targets.get(&(group.id, shard)).unwrap_or(disk))
             .collect();
-        let after = survived(&moved);
+        let after = survived(&next_members);
         (after < survived(&group.members)).then_some(after)
     });
     let lowered: Vec<u64> = lowered.collect();
