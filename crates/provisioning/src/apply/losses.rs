@@ -13,6 +13,7 @@ use cairn_access_admin::buckets::due::Expiry;
 use cairn_access_admin::users::{NewKey, Subject, UserSpec};
 use cairn_admin_api::ChangeError;
 use cairn_cluster_client::settings::BucketWithSettings;
+use cairn_policy::CannedPolicy;
 use cairn_types::lock::{BucketLock, RetentionMode};
 use cairn_types::settings::{BucketSettings, DocumentKind, SettingChange};
 use cairn_types::time::Timestamp;
@@ -25,7 +26,7 @@ use super::bucket::{apply_adjusted, needed_changes};
 use super::principals::Principals;
 use crate::conflict::ProvisionError;
 use crate::declaration::Declaration;
-use crate::declaration::bucket::{BucketSpec, ExpiryRule};
+use crate::declaration::bucket::{BucketSpec, ExpiryRule, PolicySpec};
 
 /// Entry, divided into the changes that need consent and the others.
 pub(crate) struct Review {
@@ -68,6 +69,22 @@ impl Review {
     /// Whether the whole entry needs consent, as the creation of an owner can.
     pub(crate) const fn is_left_out(&self) -> bool {
         self.rest.is_none()
+    }
+
+    /// Applies a bucket whose policy names a user who was left out, with only the present denials as its policy. The
+    /// present grants end, because the new policy may be meant to revoke them. Does nothing for other entries.
+    pub(crate) async fn apply_closed(&self, admin: &AccessAdmin) -> Result<(), ChangeError> {
+        if let Some(Declaration::Bucket(spec)) = &self.rest
+            && spec.policy.is_some()
+        {
+            let closed = BucketSpec {
+                policy: Some(PolicySpec::Canned(CannedPolicy::None)),
+                ..BucketSpec::clone(spec)
+            };
+            let principals = Principals::new(&admin.users.directory().await?);
+            apply_adjusted(&admin.buckets, &closed, &principals, policy::without_losses).await?;
+        }
+        Ok(())
     }
 
     /// Applies all that needs no consent. Returns whether the change holds on all gateways only after the barrier.

@@ -1,6 +1,7 @@
 use cairn_admin_api::ChangeError;
 use cairn_s3::dialect::Dialect;
 use cairn_types::account::CanonicalId;
+use cairn_types::name::BucketName;
 
 use super::Provisioner;
 use crate::test_cluster::TestCluster;
@@ -84,9 +85,12 @@ async fn server_leaves_out_a_retired_id_with_all_that_needs_it() {
         Ok::<_, ChangeError>(())
     });
     retired.await.unwrap();
+    let public = provisioner(&cluster, "buckets: [{name: other, policy: public}]");
+    public.apply(&cluster.admin).await.unwrap();
     let text = "users: [{id: ann, access_key: ANN1, secret_key: first-secret}]\n\
                 keys: [{user: ann, access_key: JOB1, secret_key: second-secret}]\n\
-                buckets: [{name: of-ann, owner: ann}, other]";
+                buckets: [{name: of-ann, owner: ann}, {name: other, policy: {Statement: {Effect: Allow, \
+                Principal: {AWS: 'arn:aws:iam:::user/ann'}, Action: 's3:GetObject', Resource: 'arn:aws:s3:::other/*'}}}]";
 
     provisioner(&cluster, text)
         .apply(&cluster.admin)
@@ -96,4 +100,7 @@ async fn server_leaves_out_a_retired_id_with_all_that_needs_it() {
     assert_eq!(cluster.bucket_names().await, ["other"]);
     let directory = cluster.admin.users.directory().await.unwrap();
     assert!(directory.key("ANN1").is_none());
+    let name = BucketName::parse("other").unwrap();
+    let other = cluster.admin.buckets.require(&name).await.unwrap();
+    assert!(other.settings.policy.is_none());
 }
