@@ -123,7 +123,7 @@ impl Transfers {
             .at_once();
             loop {
                 let mut run = job.due().await;
-                let places = self.changed_places(job.groups(), &swept).await;
+                let places = self.changed_places(job.groups()).await;
                 if !pace.is_due(self.meta.clock().monotonic(), places) {
                     run.skip();
                     continue;
@@ -161,16 +161,10 @@ impl Transfers {
         })
     }
 
-    /// Reads the record of the backup's points, if copies wait for their deletion and the root group has changed.
-    async fn changed_places(
-        &self,
-        changes: &mut Changes,
-        swept: &BTreeMap<GroupId, SweptGroup>,
-    ) -> Option<BackupPlaces> {
-        let has_copies = swept
-            .values()
-            .any(|known| !known.is_settled || known.holds.has_points());
-        if !has_copies || !changes.take(GroupId::ROOT) {
+    /// Reads the record of the backup's points, if the store has a tier and the root group has changed. Copies may have
+    /// been freed since the last pass, so its result does not matter.
+    async fn changed_places(&self, changes: &mut Changes) -> Option<BackupPlaces> {
+        if self.tiers.buckets.is_empty() || !changes.take(GroupId::ROOT) {
             return None;
         }
         BackupPlaces::load(&WorkRecords::new(self.meta.clone()))
