@@ -49,7 +49,7 @@ impl Pass<'_> {
         {
             return Err(Problem::store_unavailable());
         }
-        plan.check_public(resource)
+        plan.check_withheld(resource)
     }
 
     /// Creates the owner of a namespace, which bears its limits and its suspension, or updates its limits.

@@ -33,15 +33,27 @@ impl Plan<'_> {
         Owner { id, quota }
     }
 
-    /// Returns the bucket that a resource requires.
+    /// Returns the bucket that a resource requires, without what `check_withheld` reports. While a namespace is suspended,
+    /// its buckets have no expiry, because the team can neither correct a rule nor save the objects.
     pub(crate) fn bucket(&self, resource: &Resource<Bucket>) -> Result<BucketSpec, Problem> {
-        self.check_active(&resource.metadata.namespace)?;
+        let namespace = &resource.metadata.namespace;
+        if !self.has_bucket(resource) {
+            self.check_active(namespace)?;
+            self.check_lock(resource)?;
+        } else if self.check_active(namespace).is_err() {
+            return Ok(BucketSpec {
+                name: resource.bucket_name(),
+                owner: Some(self.names.owner(namespace)),
+                expiry: Some(Vec::new()),
+                ..BucketSpec::default()
+            });
+        }
         let spec = resource.spec.as_ref().map_err(Problem::clone)?;
         resource
             .check_name()
             .map_err(|reason| Problem::new(Reason::InvalidSpec, reason))?;
         self.admit_bucket(resource)?;
-        self.check_lock(&resource.metadata.namespace, spec)?;
+        let may_lock = self.check_lock(resource).is_ok();
         let policy = if self.is_public(resource) {
             CannedPolicy::Download
         } else {
@@ -49,7 +61,7 @@ impl Plan<'_> {
         };
         Ok(BucketSpec {
             name: resource.bucket_name(),
-            owner: Some(self.names.owner(&resource.metadata.namespace)),
+            owner: Some(self.names.owner(namespace)),
             versioning: spec.versioning.map(|is_on| {
                 if is_on {
                     VersioningSpec::Enabled
@@ -57,7 +69,7 @@ impl Plan<'_> {
                     VersioningSpec::Off
                 }
             }),
-            lock: spec.lock.as_ref().map(lock),
+            lock: spec.lock.as_ref().filter(|_| may_lock).map(lock),
             policy: Some(PolicySpec::Canned(policy)),
             cors: Some(spec.cors.iter().map(cors_rule).collect()),
             expiry: Some(spec.expiry.iter().map(expiry_rule).collect()),
@@ -70,8 +82,10 @@ impl Plan<'_> {
         })
     }
 
-    /// Fails if the bucket stays private against the wish of its owner.
-    pub(crate) fn check_public(&self, resource: &Resource<Bucket>) -> Result<(), Problem> {
+    /// Fails if the bucket lacks a part of its resource that the administrator does not allow.
+    pub(crate) fn check_withheld(&self, resource: &Resource<Bucket>) -> Result<(), Problem> {
+        self.check_active(&resource.metadata.namespace)?;
+        self.check_lock(resource)?;
         if resource.requests_public() && !self.is_public(resource) {
             return Err(Problem::new(
                 Reason::PublicAccessNotAllowed,
@@ -134,8 +148,10 @@ impl Plan<'_> {
     }
 
     /// Fails if a bucket would lock objects beyond the administrator's reach, without the administrator's consent.
-    fn check_lock(&self, namespace: &str, spec: &Bucket) -> Result<(), Problem> {
-        let mode = spec.lock.as_ref().and_then(|lock| lock.mode.as_deref());
+    fn check_lock(&self, resource: &Resource<Bucket>) -> Result<(), Problem> {
+        let namespace = &resource.metadata.namespace;
+        let spec = resource.spec.as_ref().ok();
+        let mode = spec.and_then(|spec| spec.lock.as_ref()?.mode.as_deref());
         let is_compliance = mode.is_some_and(|mode| mode.eq_ignore_ascii_case("compliance"));
         let rule = self.options.rule(namespace);
         if is_compliance && !rule.is_some_and(|rule| rule.may_lock_for_compliance) {

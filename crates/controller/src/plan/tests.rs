@@ -386,18 +386,29 @@ fn lock_that_nobody_can_lift_needs_the_administrator() {
         ("*", "Compliance", Some(Reason::LockNotAllowed)),
         ("*,compliance=true", "compliance", None),
     ] {
-        let world = World::new(rule, json!({"lock": {"mode": mode, "days": 1}}));
+        let spec = json!({"lock": {"mode": mode, "days": 1}, "expiry": [{"days": 9}]});
+        let mut world = World::new(rule, spec);
+        let applied = world.plan().bucket(&world.buckets[0]).unwrap();
+        assert_eq!(applied.lock.is_some(), expected.is_none(), "{rule} {mode}");
+        assert_eq!(applied.expiry.unwrap().len(), 1);
+        let withheld = world.plan().check_withheld(&world.buckets[0]).err();
+        assert_eq!(reason(withheld.as_ref()), expected);
+
+        world.inventory.buckets.clear();
         assert_eq!(world.bucket_problem(0), expected, "{rule} {mode}");
     }
 }
 
 #[test]
 fn suspended_namespace_gets_nothing_and_can_still_give_up_rights() {
-    let mut world = World::new("*", json!({}));
+    let mut world = World::new("*", json!({"expiry": [{"days": 1}]}));
     world.apply("web/app", photos("write")).unwrap();
     world.inventory.suspended_owners.push("c.web".to_owned());
 
-    assert_eq!(world.bucket_problem(0), Some(Reason::NamespaceSuspended));
+    let applied = world.plan().bucket(&world.buckets[0]).unwrap();
+    assert_eq!((applied.expiry, applied.policy), (Some(Vec::new()), None));
+    let withheld = world.plan().check_withheld(&world.buckets[0]).err();
+    assert_eq!(reason(withheld.as_ref()), Some(Reason::NamespaceSuspended));
     for id in ["web/app", "web/second"] {
         let problem = world.apply(id, photos("read")).err();
         assert_eq!(problem, Some(Reason::NamespaceSuspended), "{id}");
