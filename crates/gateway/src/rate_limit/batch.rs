@@ -7,9 +7,11 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use cairn_runtime::phases::{self, Phase};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::limiter::{RateError, RateLimiter, TOKEN_TIMEOUT};
 use super::rates::{Rates, Subject};
+use super::token_queue::TokenQueue;
 
 /// Number of steps in which a batch takes one second's worth of tokens.
 const STEPS_PER_RATE: u32 = 10;
@@ -17,10 +19,37 @@ const STEPS_PER_RATE: u32 = 10;
 /// Pause of a batch that has found a limit used up, in which the other requests get all tokens.
 const BACKOFF_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Number of entries that may wait at any rate: 16 full batches, which hold up to about 32 MiB.
+const WAITING_MIN: u32 = 16_000;
+
+/// Maximum number of entries that wait, at a high rate.
+const WAITING_MAX: u32 = 128_000;
+
+/// Batches whose lowest limit is the same.
+pub(super) struct BatchQueue {
+    /// One permit for each entry that may wait. A batch waits with its rows or keys, outside every budget of memory.
+    room: Semaphore,
+    turns: TokenQueue,
+}
+
+impl BatchQueue {
+    pub(super) fn new(rate: NonZeroU32) -> Self {
+        let room = rate.get().saturating_mul(4).clamp(WAITING_MIN, WAITING_MAX);
+        Self {
+            room: Semaphore::new(room as usize),
+            turns: TokenQueue::default(),
+        }
+    }
+
+    fn try_enter(&self, count: u64) -> Option<SemaphorePermit<'_>> {
+        self.room.try_acquire_many(u32::try_from(count).ok()?).ok()
+    }
+}
+
 /// Waits for the tokens of `count` requests. `attempt` is 1 unless the batch is a retry. Cancel safe.
 ///
 /// # Errors
-/// The batch has waited too long behind others.
+/// Too many entries wait already, or the batch has waited too long behind others.
 pub(super) async fn admit(
     limiter: &RateLimiter,
     rates: &Rates,
@@ -35,8 +64,13 @@ pub(super) async fn admit(
     let step_len = (rate.get() / STEPS_PER_RATE).max(1).into();
     let reserve = |count| take_step(limiter, &limits, rate, count);
     let queue = limiter.batch_queue(subject, rate);
+    let Some(place) = queue.try_enter(count) else {
+        return Err(limiter.reject(subject).await);
+    };
     // A batch that is too large for the rate alone is admitted with the tokens so far.
-    match queue.wait(count, attempt, step_len, reserve).await {
+    let taken = queue.turns.wait(count, attempt, step_len, reserve).await;
+    drop(place);
+    match taken {
         Some(_) => Ok(()),
         None => Err(limiter.reject(subject).await),
     }
@@ -58,4 +92,20 @@ async fn take_step(
         }
     }
     pause
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn waiting_batches_are_bounded_at_any_rate() {
+        for (rate, expected) in [(1, 16), (10_000, 40), (u32::MAX, 128)] {
+            let queue = BatchQueue::new(NonZeroU32::new(rate).unwrap());
+            let places: Vec<_> = std::iter::from_fn(|| queue.try_enter(1000)).collect();
+            assert_eq!(places.len(), expected);
+            drop(places);
+            assert!(queue.try_enter(1000).is_some());
+        }
+    }
 }

@@ -27,13 +27,13 @@ use cairn_types::settings::Quota;
 use quick_cache::sync::Cache;
 use tokio::sync::Mutex;
 
+use super::batch::BatchQueue;
 use super::byte_limit::ByteLimit;
 use super::class::RateClass;
 use super::pace::Pace;
 use super::rates::{Rates, Subject};
 use super::rejections::Rejections;
 use super::reserve::Reserve;
-use super::token_queue::TokenQueue;
 
 /// Interval at which a gateway looks for changed quotas of accounts.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -76,7 +76,7 @@ struct SharedLimiter {
     tokens: Cache<(Subject, NonZeroU32), Arc<Mutex<Tokens>>>,
     byte_limits: Cache<(Subject, NonZeroU64), Arc<ByteLimit>>,
     rejections: Cache<Subject, Arc<Rejections>>,
-    batch_queues: Cache<(Subject, NonZeroU32), Arc<TokenQueue>>,
+    batch_queues: Cache<(Subject, NonZeroU32), Arc<BatchQueue>>,
     reserve: Reserve,
 }
 
@@ -226,9 +226,9 @@ impl RateLimiter {
     }
 
     /// Returns the queue of the batches whose lowest limit this is.
-    pub(super) fn batch_queue(&self, subject: &Subject, rate: NonZeroU32) -> Arc<TokenQueue> {
+    pub(super) fn batch_queue(&self, subject: &Subject, rate: NonZeroU32) -> Arc<BatchQueue> {
         let key = (subject.clone(), rate);
-        let create = || Ok::<_, Infallible>(Arc::default());
+        let create = || Ok::<_, Infallible>(Arc::new(BatchQueue::new(rate)));
         let Ok(queue) = self.shared.batch_queues.get_or_insert_with(&key, create);
         queue
     }
