@@ -251,6 +251,20 @@ class Cluster(MachineTest):
             self.assertRaisesRegex(old.exceptions.ClientError, "InvalidAccessKeyId", old.list_buckets)
             self.assertIn("the process can be stopped", machine.shell("journalctl --unit cairn-meta --output cat"))
 
+    def test_05_rotation_stops_no_machine_that_cannot_be_spared(self) -> None:
+        rotate = "cairn admin rotate root-keys --cluster ~/my-cluster"
+        prepare = "cairn admin node prepare-stop --config /etc/cairn/cluster/storage.toml"
+        ids = [process_ids(machine) for machine in self.three]
+        self.three[2].shell(prepare)
+
+        self.assertIn("the rotation has stopped at cairn1", self.refusal(rotate))
+
+        self.assertEqual([process_ids(machine) for machine in self.three], ids)
+        self.three[2].shell(f"{prepare} --cancel")
+        self.operate(rotate)
+        self.assertEqual(len(self.copies("root-keys.env")), 1)
+        self.connect()
+
     def test_06_upgrade_of_the_package_restarts_nothing(self) -> None:
         machine = self.three[0]
         ids = process_ids(machine)
@@ -343,6 +357,19 @@ class Cluster(MachineTest):
         for machine, s3 in zip(self.three, self.s3, strict=True):
             machine.shell("cairn-cluster wait")
             self.assert_stored(s3, "before-the-outage", content)
+
+    def test_10_recovery_reports_wrong_keys_and_stops_nothing(self) -> None:
+        keys = "/etc/cairn/cluster/root-keys.env"
+        ids = [process_ids(machine) for machine in self.three]
+        for machine in self.three:
+            machine.shell(f"cp {keys} right.env; echo CAIRN_ROOT_SECRET_KEY=another-secret >>{keys}")
+
+        report = self.refusal("cairn-cluster recover ~/my-cluster --yes")
+
+        self.assertRegex(report, r"(?s)SignatureDoesNotMatch.*Nothing was rebuilt")
+        self.assertEqual([process_ids(machine) for machine in self.three], ids)
+        for machine in self.three:
+            machine.shell(f"cat right.env >{keys}")
 
     def test_10_then_lost_metadata_and_lost_disks_are_recovered(self) -> None:
         recover, onto_new_machines = guide.commands("A cluster is down or gone", "emergencies.md")
