@@ -277,7 +277,7 @@ fn only_what_the_file_mentions_is_changed_or_deleted() {
 fn dry_run_shows_each_change_with_the_objects_that_are_due_and_makes_none() {
     let (_scratch, options) = one_disk();
     let options = options.env("CAIRN_LIFECYCLE_DAY", "100ms");
-    let file = "buckets: [{name: photos, versioning: true, expiry: [{prefix: old/, days: 99999}]}]";
+    let file = "buckets: [{name: photos, versioning: true, expiry: [{prefix: old/, days: 99999, noncurrent_days: 7777}]}]";
     let store = Store::start(&provisioned(options.clone(), file));
     for key in ["old/a", "old/a", "old/a", "old/b", "other"] {
         assert_eq!(
@@ -317,10 +317,13 @@ fn dry_run_shows_each_change_with_the_objects_that_are_due_and_makes_none() {
             "everybody upload and delete",
         ],
     );
-    let stricter = file.replace("99999", "1");
+    let stricter = file.replace("99999", "1").replace("7777", "8888");
     write(&options, "store.yaml", stricter);
     store.reload("deletes what is due");
-    assert_contains(&store.setting("photos", "lifecycle").1, &["<Days>99999<"]);
+    assert_contains(
+        &store.setting("photos", "lifecycle").1,
+        &["<Days>99999<", "Days>8888<"],
+    );
     let unconfirmed = store.server.admin(&["provision", &path]);
     assert_eq!(unconfirmed.status.code(), Some(1));
     assert_contains(&unconfirmed.stderr, &["deletes what is due", "--yes"]);

@@ -201,15 +201,18 @@ async fn of_rule(
         .then(|| format!("the expiry with the prefix {prefix:?} deletes what is due: {due}"))
 }
 
-/// Returns a rule as the bucket has it now, so that it stays in effect while a stricter one waits for consent.
+/// Returns a rule that deletes only what both `rule` and the bucket's present rule do, for the wait for consent.
 fn with_present_periods(rule: &ExpiryRule, settings: &BucketSettings) -> Option<ExpiryRule> {
     let present = Expiry::from(rule)
         .with_periods_of(settings)
         .unwrap_or_default();
+    let longer = |old: Option<u32>, new: Option<u32>| Some(old?.max(new?));
+    let noncurrent_days = longer(present.noncurrent_days, rule.noncurrent_days);
+    let keep_versions = present.keep_versions.max(rule.keep_versions.unwrap_or(0));
     let kept = ExpiryRule {
-        days: present.days,
-        noncurrent_days: present.noncurrent_days,
-        keep_versions: Some(present.keep_versions).filter(|count| *count > 0),
+        days: longer(present.days, rule.days),
+        noncurrent_days,
+        keep_versions: (keep_versions > 0 && noncurrent_days.is_some()).then_some(keep_versions),
         ..rule.clone()
     };
     kept.check().is_ok().then_some(kept)
