@@ -101,11 +101,8 @@ async fn apply_plan(
             // The plan was checked as a whole, so this entry needs a user that was left out.
             Err(ChangeError::NoSuch(reason) | ChangeError::Refused(reason)) if lacks_owner => {
                 missing.0.push(format!("{}: {reason}", entry.subject()));
-                match retry(attempts, || reviewed.apply_closed(admin)).await {
-                    // The bucket itself may belong to that user.
-                    Err(ChangeError::Refused(_)) => {}
-                    closed => closed.map_err(failed)?,
-                }
+                let closed = retry(attempts, || reviewed.apply_closed(admin)).await;
+                closed.map_err(failed)?;
             }
             done => needs_barrier |= done.map_err(failed)?,
         }

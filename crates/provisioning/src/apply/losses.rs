@@ -71,18 +71,30 @@ impl Review {
         self.rest.is_none()
     }
 
-    /// Applies a bucket whose policy names a user who was left out, with only the present denials as its policy. The
-    /// present grants end, because the new policy may be meant to revoke them. Does nothing for other entries.
+    /// Applies a bucket whose policy names a user who was left out, with only the present and the new denials as its
+    /// policy. The present grants end, because the new policy may be meant to revoke them. Does nothing for other entries.
     pub(crate) async fn apply_closed(&self, admin: &AccessAdmin) -> Result<(), ChangeError> {
-        if let Some(Declaration::Bucket(spec)) = &self.rest
-            && spec.policy.is_some()
-        {
+        let Some(Declaration::Bucket(spec)) = &self.rest else {
+            return Ok(());
+        };
+        let Some(PolicySpec::Json(text)) = &spec.policy else {
+            return Ok(());
+        };
+        let principals = Principals::new(&admin.users.directory().await?);
+        // A denial that names the user is refused too, so the last attempt has no new statement.
+        let mut attempts = Vec::from_iter(policy::denials_in(text).map(PolicySpec::Json));
+        attempts.push(PolicySpec::Canned(CannedPolicy::None));
+        for attempt in attempts {
             let closed = BucketSpec {
-                policy: Some(PolicySpec::Canned(CannedPolicy::None)),
+                policy: Some(attempt),
                 ..BucketSpec::clone(spec)
             };
-            let principals = Principals::new(&admin.users.directory().await?);
-            apply_adjusted(&admin.buckets, &closed, &principals, policy::without_losses).await?;
+            match apply_adjusted(&admin.buckets, &closed, &principals, policy::without_losses).await
+            {
+                Ok(_) => break,
+                Err(ProvisionError::Conflict(_)) => {}
+                Err(ProvisionError::Change(error)) => return Err(error),
+            }
         }
         Ok(())
     }

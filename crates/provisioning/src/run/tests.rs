@@ -89,8 +89,9 @@ async fn server_leaves_out_a_retired_id_with_all_that_needs_it() {
     public.apply(&cluster.admin).await.unwrap();
     let text = "users: [{id: ann, access_key: ANN1, secret_key: first-secret}]\n\
                 keys: [{user: ann, access_key: JOB1, secret_key: second-secret}]\n\
-                buckets: [{name: of-ann, owner: ann}, {name: other, policy: {Statement: {Effect: Allow, \
-                Principal: {AWS: 'arn:aws:iam:::user/ann'}, Action: 's3:GetObject', Resource: 'arn:aws:s3:::other/*'}}}]";
+                buckets: [{name: of-ann, owner: ann}, {name: other, policy: {Statement: [{Effect: Allow, \
+                Principal: {AWS: 'arn:aws:iam:::user/ann'}, Action: 's3:GetObject', Resource: 'arn:aws:s3:::other/*'}, \
+                {Effect: Deny, Principal: '*', Action: 's3:DeleteObject', Resource: 'arn:aws:s3:::other/*'}]}}]";
 
     provisioner(&cluster, text)
         .apply(&cluster.admin)
@@ -102,5 +103,7 @@ async fn server_leaves_out_a_retired_id_with_all_that_needs_it() {
     assert!(directory.key("ANN1").is_none());
     let name = BucketName::parse("other").unwrap();
     let other = cluster.admin.buckets.require(&name).await.unwrap();
-    assert!(other.settings.policy.is_none());
+    let policy = other.settings.policy.as_ref().unwrap();
+    let text = String::from_utf8_lossy(policy.text.text());
+    assert!(text.contains("Deny") && !text.contains("Allow"), "{text}");
 }

@@ -1,6 +1,6 @@
 //! Losses of a new bucket policy: public grants that the present policy lacks, and denials that the new one lacks.
 
-use cairn_access_admin::buckets::public::{is_public, statements};
+use cairn_access_admin::buckets::public::{is_public, statements, with_denials_of};
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_types::settings::{BucketPolicy, Document, SettingChange};
 use serde_json::{Value, json};
@@ -65,6 +65,12 @@ pub(super) fn without_losses(
         text: text.map_err(|error| Conflict::of("policy", error))?,
         ..*base
     }))))
+}
+
+/// Returns a policy with only the denials of another; `None` if that has none.
+pub(super) fn denials_in(text: &str) -> Option<String> {
+    let policy: Value = serde_json::from_str(text).ok()?;
+    Some(with_denials_of(&Value::Null, &policy)?.to_string())
 }
 
 impl Comparison {
