@@ -135,7 +135,7 @@ pub(super) fn secret_line(group: &SecretGroup) -> String {
     format!("{} ({remedy})", secret_names(group))
 }
 
-/// Names a group of secrets.
+/// Returns one line with the kind of the secrets, the listed ones, and the number of the others.
 pub(super) fn secret_names(group: &SecretGroup) -> String {
     let title = match group.kind {
         SecretKind::ClusterKeys => "cluster keys",

@@ -29,7 +29,7 @@ impl Outcome {
             groups
         });
         self.add_secrets(
-            "The keys below stay valid. If the old root keys have leaked, remove those that you do not know with \
+            "The keys below stay valid. If the old root keys have leaked, remove the unfamiliar ones with \
              `cairn admin access-key delete KEY`:",
             access_keys,
             secret_names,
