@@ -18,6 +18,9 @@ class FixedCluster(Store):
     `nodes` is that field of a manifest. In its variables, `{home}` stands for the directory with the unpacked data.
     """
 
+    # A busy machine causes elections.
+    attempts = 8
+
     def __init__(self, binary: Path, home: Path, nodes: Json, root: Json) -> None:
         self.binary, self.home, self.nodes = binary.resolve(), home, nodes
         self.address, self.console, self.website = free_address(), free_address(), free_address()

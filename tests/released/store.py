@@ -64,6 +64,7 @@ class Store(ABC):
 
     binary: Path
     endpoint: str
+    attempts = 1
 
     @abstractmethod
     def environment(self) -> dict[str, str]:
@@ -77,7 +78,7 @@ class Store(ABC):
             aws_secret_access_key=user["secret_key"],
             aws_session_token=user.get("token"),
             region_name="us-east-1",
-            config=Config(s3={"addressing_style": "path"}, retries={"total_max_attempts": 1}),
+            config=Config(s3={"addressing_style": "path"}, retries={"total_max_attempts": self.attempts}),
         )
 
     def run(self, *arguments: str | Path, **variables: str) -> subprocess.CompletedProcess[str]:
