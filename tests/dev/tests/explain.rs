@@ -100,7 +100,10 @@ fn requests() -> Vec<(String, Request)> {
             "s3:ListBucket photos --context s3:prefix=p aws:SourceIp=127.0.0.1",
             list.query("prefix", "p"),
         ),
-        ("s3:ListAllMyBuckets *", Request::new("GET", "/")),
+        (
+            "s3:ListAllMyBuckets * --context aws:SourceIp=127.0.0.1",
+            Request::new("GET", "/"),
+        ),
         ("iam:ListRoles *", query_request("iam", "ListRoles", &[])),
         (
             &format!("sts:AssumeRole {ROLE}"),
