@@ -52,7 +52,9 @@ class OneServer(MachineTest):
     @classmethod
     def follow(cls, page, *texts):
         """Runs the commands of a page that contain these texts."""
-        cls.server.shell(SUDO + "".join(block(page, text) for text in texts))
+        commands = "".join(block(page, text) for text in texts)
+        # The directories share the container's file system, which needs a yes.
+        cls.server.shell(SUDO + commands.replace("cairn setup ", "cairn setup --yes "))
 
     def recover(self, heading, options=""):
         """Runs the recovery of a section, with a yes to all questions."""
@@ -123,7 +125,7 @@ class OneServer(MachineTest):
         self.assert_photo()
 
         self.server.shell("rm /var/lib/cairn-state/master.key")
-        wait_until(lambda: "restart-blocked" in self.server.attempt("cairn admin status --json").stdout, "no key file")
+        wait_until(lambda: self.status()["server"].get("master_key_error"), "the server misses its key file")
         self.server.shell("cairn recover --yes; cmp master.key /var/lib/cairn-state/master.key")
 
     def test_5_then_keys_are_rotated(self):
