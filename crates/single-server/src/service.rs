@@ -19,7 +19,7 @@ use cairn_admin_api::printable;
 use cairn_admin_api::status::ClusterStatus;
 use cairn_cli::arguments::SetupArguments;
 use cairn_cli::local_server::{console_url, s3_url};
-use cairn_cli::operator::safety_lines;
+use cairn_cli::operator::{require_consent, safety_lines};
 use cairn_config::installed::{CONFIG_FILE, KEYS_FILE, STATE_DIRECTORY};
 use cairn_config::{Config, RootCredentials};
 use cairn_runtime::atomic_file;
@@ -39,6 +39,9 @@ use crate::directories::Directories;
 pub fn set_up(arguments: &SetupArguments) -> Result<()> {
     system::check_machine()?;
     let plan = SetupPlan::make(arguments).context("nothing was changed")?;
+    if let Some(risk) = &plan.risk {
+        require_consent(arguments.yes, risk)?;
+    }
     for note in &plan.notes {
         show(note);
     }

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
 use cairn_cli::arguments::SetupArguments;
-use cairn_cli::operator::require_consent;
 use cairn_config::Config;
 use cairn_config::installed::{CONFIG_FILE, KEYS_FILE, VARIABLES_FILE};
 use cairn_startup::system::paths::canonical;
@@ -35,6 +34,8 @@ pub(super) struct SetupPlan {
     pub(super) files: Vec<(PathBuf, String)>,
     /// Differences that the command leaves as they are.
     pub(super) notes: Vec<String>,
+    /// Description of a disk that several directories of a new store share, which needs the operator's consent.
+    pub(super) risk: Option<String>,
 }
 
 /// Effect on the directories of the service.
@@ -103,6 +104,7 @@ impl SetupPlan {
             unused_store: is_replaced.then_some(config),
             files,
             notes: notes(&named, &known, change),
+            risk: checks::shared_disk(&named).filter(|_| change == Change::NewStore),
         })
     }
 }
@@ -162,7 +164,7 @@ fn set_addresses(
     Ok(())
 }
 
-/// Checks that a start with the named directories would create a store, and that they are on disks of their own.
+/// Checks that a start with the named directories would create a store.
 fn check_new_store(config: &Config, named: &[PathBuf], arguments: &SetupArguments) -> Result<()> {
     let mut config = config.clone();
     config.set_data_directories(named.to_vec());
@@ -172,7 +174,7 @@ fn check_new_store(config: &Config, named: &[PathBuf], arguments: &SetupArgument
             used.path.display()
         );
     }
-    checks::shared_disk(named).map_or(Ok(()), |risk| require_consent(arguments.yes, &risk))
+    Ok(())
 }
 
 /// Decides what becomes of the service's store, and returns the named directories that are not part of it.
