@@ -350,9 +350,9 @@ pub(crate) fn admin_sentence(line: &str) -> String {
     if sentence.matches('`').count() % 2 == 1 {
         return sentence;
     }
-    let mut quotes = ['“', '”'].into_iter().cycle();
+    let mut marks = ['“', '”'].into_iter().cycle();
     let quoted = sentence.chars().map(|letter| match letter {
-        '`' => quotes.next().unwrap_or(letter),
+        '`' => marks.next().unwrap_or(letter),
         _ => letter,
     });
     quoted.collect()

@@ -36,6 +36,7 @@ pub struct PromoteRequest {
 
 /// Work that a promotion lets a store do, in the format of `cairn admin promote --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Promotion {
     /// Whether nothing was changed.
     pub is_dry_run: bool,

@@ -171,7 +171,7 @@ impl Examination {
     /// Reads each copy of the metadata. The newest one completes the place of the backup.
     fn read_copies(&mut self, disks: &BTreeSet<DiskId>) -> Result<()> {
         let mut stored = Vec::new();
-        let mut stores = Vec::new();
+        let mut copy_records = Vec::new();
         let names = [
             PLAN_RECORD,
             cairn_settings::RECORD,
@@ -190,7 +190,7 @@ impl Examination {
                     stored.extend(
                         settings.map(|settings| (copy.progress(), Place::stored(settings))),
                     );
-                    stores.push((copy.progress(), describe_store(&survey)));
+                    copy_records.push((copy.progress(), describe_store(&survey)));
                     let mut secrets = survey.sealed_secrets.iter();
                     self.facts.has_wrong_key_copy |=
                         secrets.any(|sealed| self.keys.displace_key_of(sealed));
@@ -203,7 +203,9 @@ impl Examination {
                 }
             }
         }
-        let newest = stores.into_iter().max_by_key(|(progress, _)| *progress);
+        let newest = copy_records
+            .into_iter()
+            .max_by_key(|(progress, _)| *progress);
         self.replaced = newest.map_or_default(|(_, store)| store);
         if let Some((_, place)) = stored.into_iter().max_by_key(|(progress, _)| *progress) {
             self.place = self.place.clone().or(place);

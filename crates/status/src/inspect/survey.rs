@@ -78,7 +78,6 @@ impl Inspector {
         findings.extend(of_other_keys.into_iter().chain(of_root_keys));
         unchecked::remove_explained(&mut findings);
 
-        let active_format = responses.active_format;
         storage
             .disks
             .sort_by_key(|disk| (name_order(&disk.node), disk.path.clone()));
@@ -91,7 +90,7 @@ impl Inspector {
             unreadable_blobs: storage.unreadable_blobs(),
             nodes: processes::list::nodes(report, storage.nodes, list, &topology.nodes),
             gateways: processes::list::gateways(list),
-            format: active_format.map(|active| processes::format::status(active, list)),
+            format: (responses.active_format).map(|active| processes::format::status(active, list)),
             master_keys,
             certificates: processes::reported::certificates(list),
             encryption: None,
