@@ -70,7 +70,6 @@ def test_colleague_gets_a_prefix_in_three_clicks(
     sign_in(theirs, colleague)
     expect(theirs.get_by_role("link", name="q3.txt", exact=True)).to_be_visible()
     theirs.get_by_role("link", name="Objects", exact=True).click()
-    theirs.get_by_role("link", name="reports/", exact=True).click()
     expect(theirs.get_by_role("link", name="q3.txt", exact=True)).to_be_visible()
 
 
