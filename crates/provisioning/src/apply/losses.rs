@@ -81,18 +81,17 @@ impl Review {
             return Ok(());
         };
         let principals = Principals::new(&admin.users.directory().await?);
-        // A denial that names the user is refused too, so the last attempt has no new statement.
-        let mut attempts = Vec::from_iter(policy::denials_in(text).map(PolicySpec::Json));
-        attempts.push(PolicySpec::Canned(CannedPolicy::None));
-        for attempt in attempts {
+        // A denial that names the user is refused too, so each is added by itself. The earlier ones stay.
+        let mut steps = vec![PolicySpec::Canned(CannedPolicy::None)];
+        steps.extend(policy::single_denials(text).map(PolicySpec::Json));
+        for step in steps {
             let closed = BucketSpec {
-                policy: Some(attempt),
+                policy: Some(step),
                 ..BucketSpec::clone(spec)
             };
             match apply_adjusted(&admin.buckets, &closed, &principals, policy::without_losses).await
             {
-                Ok(_) => break,
-                Err(ProvisionError::Conflict(_)) => {}
+                Ok(_) | Err(ProvisionError::Conflict(_)) => {}
                 Err(ProvisionError::Change(error)) => return Err(error),
             }
         }

@@ -91,6 +91,8 @@ async fn server_leaves_out_a_retired_id_with_all_that_needs_it() {
                 keys: [{user: ann, access_key: JOB1, secret_key: second-secret}]\n\
                 buckets: [{name: of-ann, owner: ann}, {name: other, policy: {Statement: [{Effect: Allow, \
                 Principal: {AWS: 'arn:aws:iam:::user/ann'}, Action: 's3:GetObject', Resource: 'arn:aws:s3:::other/*'}, \
+                {Effect: Deny, Principal: {AWS: ['arn:aws:iam:::user/ann', '000000000000']}, Action: 's3:PutObject', \
+                Resource: 'arn:aws:s3:::other/*'}, \
                 {Effect: Deny, Principal: '*', Action: 's3:DeleteObject', Resource: 'arn:aws:s3:::other/*'}]}}]";
 
     provisioner(&cluster, text)
@@ -105,5 +107,11 @@ async fn server_leaves_out_a_retired_id_with_all_that_needs_it() {
     let other = cluster.admin.buckets.require(&name).await.unwrap();
     let policy = other.settings.policy.as_ref().unwrap();
     let text = String::from_utf8_lossy(policy.text.text());
-    assert!(text.contains("Deny") && !text.contains("Allow"), "{text}");
+    for (part, is_kept) in [
+        ("s3:DeleteObject", true),
+        ("s3:PutObject", true),
+        ("Allow", false),
+    ] {
+        assert_eq!(text.contains(part), is_kept, "{text}");
+    }
 }

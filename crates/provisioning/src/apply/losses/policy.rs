@@ -1,6 +1,6 @@
 //! Losses of a new bucket policy: public grants that the present policy lacks, and denials that the new one lacks.
 
-use cairn_access_admin::buckets::public::{is_public, statements, with_denials_of};
+use cairn_access_admin::buckets::public::{is_public, statements};
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_types::settings::{BucketPolicy, Document, SettingChange};
 use serde_json::{Value, json};
@@ -49,6 +49,8 @@ pub(super) fn without_losses(
         return Ok(Some(change));
     }
     let present = current.settings.policy.as_ref();
+    let mut kept = comparison.dropped_denials.iter();
+    let keeps_variable = kept.any(|denial| denial.to_string().contains("${"));
     let all = [comparison.harmless, comparison.dropped_denials].concat();
     if all == statements(&json_of(present)) {
         return Ok(None);
@@ -57,6 +59,9 @@ pub(super) fn without_losses(
         return Ok(Some(SettingChange::Policy(None)));
     };
     let mut document = json_of(Some(base));
+    if keeps_variable {
+        document = in_version_of(document, &json_of(present));
+    }
     if let Some(listed) = document.get_mut("Statement") {
         *listed = all.into();
     }
@@ -67,10 +72,41 @@ pub(super) fn without_losses(
     }))))
 }
 
-/// Returns a policy with only the denials of another; `None` if that has none.
-pub(super) fn denials_in(text: &str) -> Option<String> {
-    let policy: Value = serde_json::from_str(text).ok()?;
-    Some(with_denials_of(&Value::Null, &policy)?.to_string())
+/// Returns a policy for each denial of another, and for each of the AWS principals that the denial lists.
+pub(super) fn single_denials(text: &str) -> impl Iterator<Item = String> + use<> {
+    let policy: Value = serde_json::from_str(text).unwrap_or_default();
+    let mut denials = Vec::new();
+    for statement in statements(&policy).iter().filter(|all| is_denial(all)) {
+        let Some(Value::Array(principals)) = statement.pointer("/Principal/AWS") else {
+            denials.push(statement.clone());
+            continue;
+        };
+        for principal in principals {
+            let mut part = statement.clone();
+            if let Some(listed) = part.pointer_mut("/Principal/AWS") {
+                *listed = principal.clone();
+            }
+            // The parts would have the same id, which a policy must not repeat.
+            if let Some(members) = part.as_object_mut() {
+                members.remove("Sid");
+            }
+            denials.push(part);
+        }
+    }
+    let alone = move |denial| in_version_of(json!({"Statement": [denial]}), &policy).to_string();
+    denials.into_iter().map(alone)
+}
+
+fn is_denial(statement: &Value) -> bool {
+    statement.get("Effect").and_then(Value::as_str) == Some("Deny")
+}
+
+/// Gives a policy the `Version` of another, if that has one. The version decides whether `${…}` is a variable.
+fn in_version_of(mut policy: Value, other: &Value) -> Value {
+    if let Some((members, version)) = policy.as_object_mut().zip(other.get("Version")) {
+        members.insert("Version".to_owned(), version.clone());
+    }
+    policy
 }
 
 impl Comparison {
@@ -80,10 +116,7 @@ impl Comparison {
         let mut harmless = Vec::new();
         let mut has_new_public_grant = false;
         for statement in statements(&new) {
-            let mut alone = json!({"Statement": statement});
-            if let Some((members, version)) = alone.as_object_mut().zip(new.get("Version")) {
-                members.insert("Version".to_owned(), version.clone());
-            }
+            let alone = in_version_of(json!({"Statement": statement}), &new);
             let kept = if is_public(&current.bucket.name, &alone) {
                 covered_part(statement, statements(&present))
             } else {
@@ -97,7 +130,7 @@ impl Comparison {
             if covered_part(statement, &harmless).as_ref() == Some(statement) {
                 continue;
             }
-            if statement.get("Effect").and_then(Value::as_str) == Some("Deny") {
+            if is_denial(statement) {
                 dropped_denials.push(statement.clone());
             } else {
                 harmless.extend(covered_part(statement, statements(&new)));
