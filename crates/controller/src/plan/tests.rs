@@ -41,6 +41,7 @@ impl World {
             id: 1,
             settings_epoch: 1,
             has_policy: false,
+            has_expiry: false,
         };
         Self {
             options: Options {
@@ -222,6 +223,19 @@ fn public_access_needs_the_owner_and_the_administrator() {
             world.plan().revocations()[..],
             [Change::Bucket(_)]
         ));
+    }
+}
+
+#[test]
+fn expiry_pauses_while_its_namespace_is_off_the_list() {
+    for (rule, expected) in [("web", None), ("other", Some(Vec::new()))] {
+        let mut world = World::new(rule, json!({"expiry": [{"days": 1}]}));
+        world.inventory.buckets[0].has_expiry = true;
+        let expiry = match world.plan().revocations().pop() {
+            Some(Change::Bucket(spec)) => spec.expiry,
+            _ => None,
+        };
+        assert_eq!(expiry, expected, "{rule}");
     }
 }
 

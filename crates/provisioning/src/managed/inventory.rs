@@ -9,6 +9,7 @@ use cairn_admin_api::ChangeError;
 use cairn_identity::managed::label_of;
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, PolicyHolder, Role, StoredGrant, User};
 use cairn_types::namespace::root::BucketEntry;
+use cairn_types::settings::DocumentKind;
 use futures::future::{BoxFuture, try_join_all};
 
 use super::model::{
@@ -83,6 +84,7 @@ async fn held_buckets(
                     id: read.bucket.bucket.get(),
                     settings_epoch: read.settings.epoch.get(),
                     has_policy: has_allowing_policy(&read.settings),
+                    has_expiry: (read.settings.documents).contains_key(&DocumentKind::Lifecycle),
                 });
             }
         }

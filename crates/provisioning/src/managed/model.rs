@@ -166,6 +166,9 @@ pub struct HeldBucket {
     pub settings_epoch: u64,
     /// Whether the bucket has a policy that does not only deny, such as the one for public reading.
     pub has_policy: bool,
+    /// Whether the bucket has lifecycle rules.
+    #[serde(default)]
+    pub has_expiry: bool,
 }
 
 /// User or role of a manager.
