@@ -317,6 +317,8 @@ fn dry_run_shows_each_change_with_the_objects_that_are_due_and_makes_none() {
             "everybody upload and delete",
         ],
     );
+    assert_eq!(store.buckets(), before);
+
     let stricter = file.replace("99999", "1").replace("7777", "8888");
     write(&options, "store.yaml", stricter);
     store.reload("deletes what is due");
@@ -324,6 +326,7 @@ fn dry_run_shows_each_change_with_the_objects_that_are_due_and_makes_none() {
         &store.setting("photos", "lifecycle").1,
         &["<Days>99999<", "Days>8888<"],
     );
+    let before = store.buckets();
     let unconfirmed = store.server.admin(&["provision", &path]);
     assert_eq!(unconfirmed.status.code(), Some(1));
     assert_contains(&unconfirmed.stderr, &["deletes what is due", "--yes"]);
