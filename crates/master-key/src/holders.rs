@@ -37,7 +37,8 @@ enum Resealer {
 
 #[derive(Debug, Clone)]
 struct Holder {
-    name: String,
+    /// `None` until the process has reported.
+    name: Option<String>,
     /// Key ids, newest first.
     keys: Vec<KeyId>,
 }
@@ -45,7 +46,7 @@ struct Holder {
 impl KeyHolders {
     /// Describes a process that runs all roles.
     pub fn alone(keys: Vec<KeyId>) -> Self {
-        let name = String::new();
+        let name = Some(String::new());
         Self {
             holders: vec![Holder { name, keys }],
             is_complete: true,
@@ -65,7 +66,7 @@ impl KeyHolders {
         let holders = list.processes.iter().filter(is_holder).map(|process| {
             let ids = process.report.iter().flat_map(|report| &report.master_keys);
             Holder {
-                name: process.name(),
+                name: process.report.as_ref().map(|report| report.name.clone()),
                 keys: ids.copied().map(KeyId::from_u64).collect(),
             }
         });
@@ -146,7 +147,7 @@ impl KeyHolders {
         let reason = if !self.is_complete || !is_current {
             "not all processes are known yet".to_owned()
         } else if agreed.is_none() {
-            format!("it is not the first key of {}", self.without_first(id))
+            self.describe_dissent(id)
         } else if self.format < RESEALING_FORMAT {
             format!("the rotation waits for metadata format {RESEALING_FORMAT}")
         } else if secrets > 0 && self.resealer == Resealer::Nobody {
@@ -173,11 +174,14 @@ impl KeyHolders {
         firsts.all(|key| key == Some(first)).then_some(*first)
     }
 
-    /// Names the processes whose first key is not `id`.
-    fn without_first(&self, id: KeyId) -> String {
+    /// Describes the processes whose first key is not `id`, or is unknown.
+    fn describe_dissent(&self, id: KeyId) -> String {
         let holders = self.holders.iter();
         let others = holders.filter(|holder| holder.keys.first() != Some(&id));
-        let mut names: Vec<&str> = others.map(|holder| holder.name.as_str()).collect();
+        let mut names: Vec<&str> = others.filter_map(|holder| holder.name.as_deref()).collect();
+        if names.is_empty() {
+            return "a process has not reported its keys yet".to_owned();
+        }
         names.sort_unstable();
         // The roles of a machine share its name.
         names.dedup();
@@ -185,7 +189,7 @@ impl KeyHolders {
             names.truncate(NAMED_MAX);
             names.push("…");
         }
-        names.join(", ")
+        format!("it is not the first key of {}", names.join(", "))
     }
 }
 
@@ -297,6 +301,15 @@ mod tests {
             let found = state(&list, &under(NEW), true);
             assert_eq!(found, MasterKeyState::Needed, "{list:?}");
         }
+    }
+
+    #[test]
+    fn process_without_a_report_keeps_every_key_and_has_no_name() {
+        let holders = KeyHolders::listed(&with(Role::Gateway, None));
+        let statuses = holders.statuses(&under(NEW), true);
+        let note = "keep it: a process has not reported its keys yet";
+        assert_eq!(statuses[0].note, note);
+        assert_eq!(statuses[1].state, MasterKeyState::Needed);
     }
 
     #[test]

@@ -42,8 +42,8 @@ pub(crate) struct ProcessTable {
 
 struct Entry {
     called_at: Duration,
-    /// Last report, with its time. Other calls do not renew it, because they may come from an older release
-    /// that has been started under the same node id.
+    /// Last report, with its time. It expires once other calls have outlasted it by `SILENCE_TIMEOUT`, because they
+    /// may come from an older release under the same node id. A stopped process keeps it, and so its name and keys.
     report: Option<(Duration, ProcessReport)>,
 }
 
@@ -107,10 +107,10 @@ impl ProcessTable {
 
     /// Removes what has expired. `term` is the term in which this node leads the root group, if it does.
     pub(crate) fn check(&mut self, now: Duration, term: Option<u64>) {
-        let is_recent = |at: Duration| now.saturating_sub(at) < SILENCE_TIMEOUT;
-        self.entries.retain(|_, entry| {
-            entry.report.take_if(|(at, _)| !is_recent(*at));
-            is_recent(entry.called_at)
+        let is_recent = |at: Duration, now: Duration| now.saturating_sub(at) < SILENCE_TIMEOUT;
+        self.entries.retain(|_, Entry { called_at, report }| {
+            report.take_if(|(at, _)| !is_recent(*at, *called_at));
+            is_recent(*called_at, now)
         });
         match term {
             Some(term) => self.leadership.extend(now, term),
@@ -207,14 +207,23 @@ mod tests {
     }
 
     #[test]
-    fn report_expires_although_calls_go_on_and_the_process_after_its_last_call() {
+    fn report_expires_while_other_calls_go_on() {
+        let mut table = ProcessTable::default();
+        table.record(at(0), GATEWAY, Some(with_keys(&[])));
+        for (second, has_report) in [(9, true), (10, false)] {
+            table.record(at(second), GATEWAY, None);
+            table.check(at(second), None);
+            assert_eq!(table.list()[0].report.is_some(), has_report);
+        }
+    }
+
+    #[test]
+    fn stopped_process_has_its_report_for_as_long_as_it_is_listed() {
         let mut table = ProcessTable::default();
         table.record(at(0), GATEWAY, Some(with_keys(&[])));
         table.record(at(5), GATEWAY, None);
-        table.check(at(9), None);
+        table.check(at(14), None);
         assert!(table.list()[0].report.is_some());
-        table.check(at(10), None);
-        assert_eq!(table.list()[0].report, None);
         table.check(at(15), None);
         assert_eq!(table.list(), []);
     }

@@ -25,13 +25,24 @@ pub(super) struct KnownGateways(Mutex<BTreeMap<(String, String), (NodeStatus, Du
 
 impl KnownGateways {
     /// Records the gateways that are listed at the time `now`. Each replaces earlier ones with its name or address.
+    ///
+    /// A metadata node that has just started lists a gateway before its report arrives, without its name and console.
+    /// No later listing could replace such an entry, so it lasts only until the next one.
     pub(super) fn update(&self, listed: &[NodeStatus], now: Duration) {
         let mut known = self.0.lock();
         known.retain(|(name, console), (_, listed_at)| {
             let replaces = |other: &NodeStatus| other.name == *name || other.admin == *console;
-            now < *listed_at + FORGET_TIMEOUT && !listed.iter().any(replaces)
+            let is_expired = console.is_empty() || now >= *listed_at + FORGET_TIMEOUT;
+            !is_expired && !listed.iter().any(replaces)
         });
         for gateway in listed {
+            let earlier = known.values_mut().find(|(other, _)| other.id == gateway.id);
+            if gateway.admin.is_empty()
+                && let Some((_, listed_at)) = earlier
+            {
+                *listed_at = now;
+                continue;
+            }
             let key = (gateway.name.clone(), gateway.admin.clone());
             known.insert(key, (gateway.clone(), now));
         }
@@ -87,13 +98,29 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn unlisted_gateway_is_down_until_it_returns_or_is_forgotten() {
-        let gateway = |name: &str, console: &str| NodeStatus {
+    fn gateway(name: &str, console: &str) -> NodeStatus {
+        NodeStatus {
             name: name.to_owned(),
             admin: console.to_owned(),
             ..example().nodes[0].clone()
+        }
+    }
+
+    #[test]
+    fn gateway_without_a_report_keeps_its_known_name_and_leaves_no_entry_behind() {
+        let known = KnownGateways::default();
+        let names_after = |listed: NodeStatus| -> Vec<String> {
+            known.update(&[listed], Duration::ZERO);
+            let gateways = known.at(Duration::ZERO).into_iter();
+            gateways.map(|gateway| gateway.name).collect()
         };
+        assert_eq!(names_after(gateway("node-7", "")), ["node-7"]);
+        assert_eq!(names_after(gateway("a", "a:1")), ["a"]);
+        assert_eq!(names_after(gateway("node-7", "")), ["a"]);
+    }
+
+    #[test]
+    fn unlisted_gateway_is_down_until_it_returns_or_is_forgotten() {
         let known = KnownGateways::default();
         let after = |listed: &[NodeStatus], now: Duration| -> Vec<String> {
             known.update(listed, now);
