@@ -8,6 +8,7 @@ use cairn_admin::listener::api;
 use cairn_admin::repair::{self, RepairRequest, RepairStatus};
 use cairn_admin_api::status::{ClusterStatus, FindingKind};
 use cairn_admin_api::units::Size;
+use cairn_census::reports::Counts;
 use clap::{Args, Subcommand};
 
 use super::census::count::{Count, CountState};
@@ -51,7 +52,8 @@ enum RepairCommand {
 /// Result of one poll of `--wait`.
 struct RepairPoll {
     status: RepairStatus,
-    /// Result of the last census of this command: versions and parts that lack shards.
+    /// Versions and parts that lack shards: by the last census of this command, or if that has found none, by the
+    /// census that the status shows.
     short: Option<u64>,
     /// Problem of a single server that outlasts the last shard, and passes by itself.
     remainder: Option<String>,
@@ -87,6 +89,8 @@ pub(super) fn run(cli: &Cli, arguments: &RepairArguments) -> Result<ExitCode> {
 
 /// Waits until a census that has begun since the start of the command finds all shards. The coordinator's
 /// report may be from before a loss, and also counts moves that leave every object whole.
+///
+/// Then waits until the coordinator's own census agrees, because the status and the alerts rest on that one.
 fn follow(cli: &Cli, wait: WaitArguments) -> Result<Waited<RepairPoll>> {
     let mut count = Count::new(Scope::default(), None);
     let mut short = None;
@@ -99,19 +103,20 @@ fn follow(cli: &Cli, wait: WaitArguments) -> Result<Waited<RepairPoll>> {
         } else if short != Some(0)
             && let CountState::Finished(census, _) = count.step(&cli.api).await?
         {
-            let counts = census.counts;
-            short = Some(counts.under_replicated_versions + counts.under_replicated_parts);
+            short = Some(count_short(&census.counts));
             polls_to_skip = POLLS_BETWEEN_COUNTS;
         }
-        let remainder = match short {
-            Some(0) => remainder(cli.api.query(api::STATUS).await?),
-            _ => None,
-        };
-        Ok(RepairPoll {
+        if short != Some(0) {
+            return Ok(RepairPoll {
+                status,
+                short,
+                remainder: None,
+            });
+        }
+        Ok(RepairPoll::after_whole_count(
             status,
-            short,
-            remainder,
-        })
+            cli.api.query(api::STATUS).await?,
+        ))
     };
     wait.follow(
         "repair",
@@ -147,12 +152,28 @@ fn follow(cli: &Cli, wait: WaitArguments) -> Result<Waited<RepairPoll>> {
     )
 }
 
+impl RepairPoll {
+    /// Returns the result of a poll after the command's own census has found all shards.
+    fn after_whole_count(status: RepairStatus, cluster: ClusterStatus) -> Self {
+        let census = cluster.census.as_ref();
+        Self {
+            status,
+            short: Some(census.map_or(0, |census| count_short(&census.counts))),
+            remainder: remainder(cluster),
+        }
+    }
+}
+
+fn count_short(counts: &Counts) -> u64 {
+    counts.under_replicated_versions + counts.under_replicated_parts
+}
+
 fn remainder(status: ClusterStatus) -> Option<String> {
-    use FindingKind::{DegradedBlobs, DiskReplaced, NotVoter, UnderReplicated};
+    use FindingKind::{DegradedBlobs, DiskReplaced, NotVoter};
     status
         .server
         .filter(|server| server.mode.awaits_findings_after_repair())?;
-    let kinds = [DegradedBlobs, DiskReplaced, NotVoter, UnderReplicated];
+    let kinds = [DegradedBlobs, DiskReplaced, NotVoter];
     let passing = status.findings.into_iter().find(|one| one.is_among(&kinds));
     passing.map(|one| one.advice.map_or(one.message, |advice| advice.cause))
 }
@@ -189,4 +210,36 @@ fn describe(status: &RepairStatus, short: Option<u64>) -> String {
     let stuck = report.stuck.iter();
     lines.extend(stuck.map(|obstacle| format!("stuck: {}: {}", obstacle.reason, obstacle.advice)));
     lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_admin_api::status::{CensusStatus, example};
+    use cairn_census::RepairReport;
+
+    use super::*;
+
+    #[test]
+    fn objects_are_whole_only_once_the_census_of_the_status_agrees() {
+        for short in [4, 0] {
+            let mut cluster = example();
+            cluster.census = Some(CensusStatus {
+                counts: Counts {
+                    under_replicated_versions: short,
+                    ..Counts::default()
+                },
+                started_ms: 0,
+                finished_ms: 0,
+                age_ms: 0,
+                is_outdated: false,
+            });
+            let status = RepairStatus {
+                is_paused: false,
+                share_percent: 30,
+                report: RepairReport::default(),
+            };
+            let poll = RepairPoll::after_whole_count(status, cluster);
+            assert_eq!(poll.short, Some(short));
+        }
+    }
 }
