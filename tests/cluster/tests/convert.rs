@@ -235,8 +235,7 @@ fn three_nodes_with_second_disks_keep_their_profile_until_the_hint_is_followed()
             .collect::<Vec<_>>(),
     );
     assert_eq!(convert(&cluster, &[])[0]["converted"]["blobs"], OBJECTS);
-    let losses =
-        "survives the loss of 1 disk, or 1 node, or 1 storage zone, or 2 disks without metadata";
+    let losses = "survives the loss of 2 storage disks, or 1 disk with metadata, or 1 node, or 1 storage zone";
     assert!(!await_status(&cluster, losses).contains("hint: the profile"));
     let forecast = cluster.admin_stdout(&["what-if", "lose", "zone-3", "--json"]);
     let forecast: Value = serde_json::from_str(&forecast).unwrap();

@@ -34,11 +34,13 @@ fn metadata_zones_line(survives: &Survival) -> Option<String> {
 }
 
 pub(crate) fn survival_lines(survives: &Survival) -> [String; 2] {
+    // The number of storage disks is given only if the metadata limits `disks`.
+    let of_disks = survives.storage_disks.map_or("", |_| " with metadata");
     let counts = [
-        (Some(survives.disks), "disk", ""),
+        (survives.storage_disks, "storage disk", ""),
+        (Some(survives.disks), "disk", of_disks),
         (survives.nodes, "node", ""),
         (survives.zones, "storage zone", ""),
-        (survives.storage_disks, "disk", " without metadata"),
     ];
     let counts = counts
         .iter()
