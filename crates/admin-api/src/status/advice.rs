@@ -6,13 +6,15 @@ mod format;
 use std::path::Path;
 
 use super::kinds::Severity;
-use super::{ClusterStatus, DiskStateName, Finding, FindingKind, Subject};
+use super::{ClusterStatus, DiskStateName, DiskStatus, Finding, FindingKind, Subject};
 pub use format::{Advice, Rank};
 
 /// Cure of a finding whose check has given none.
 const USUAL_CURE: &str = "remove the cause; Cairn keeps checking, and notices when it is gone";
 
 const NODE_MAKES_NO_BACKUP: &str = "A node whose keys open no secret makes no backups. They go on only while another metadata node has the key.";
+
+const NO_REDUNDANCY_LOST: &str = "Stored objects have lost no redundancy by this. New ones have fewer disks, and so less room and perhaps less redundancy.";
 
 /// Kinds of findings that take a disk, or some of its contents, out of use.
 const LOSSES: [FindingKind; 7] = [
@@ -45,6 +47,8 @@ impl ClusterStatus {
             .or(row.as_ref().map(|row| row.title));
         let consequence = if is_key_of_node {
             NODE_MAKES_NO_BACKUP
+        } else if self.is_loss_without_data(finding) {
+            NO_REDUNDANCY_LOST
         } else {
             row.map_or("", |row| row.consequence)
         };
@@ -67,6 +71,24 @@ impl ClusterStatus {
         finding.kind == FindingKind::MasterKey
             && self.server.is_none()
             && matches!(finding.subject, Subject::Named(_))
+    }
+
+    /// Whether a finding is about a lost disk or storage node of a cluster on which no blob has a shard, as after the
+    /// repair.
+    fn is_loss_without_data(&self, finding: &Finding) -> bool {
+        use FindingKind as Kind;
+        let is_unneeded = |disk: &DiskStatus| disk.affected_blobs == Some(0);
+        match (finding.kind.known(), &finding.subject) {
+            _ if self.server.is_some() => false,
+            (Some(Kind::DiskMissing | Kind::DiskOutOfService), Subject::Disk(id)) => {
+                self.disk(*id).is_some_and(is_unneeded)
+            }
+            (Some(Kind::StorageNodeUnreachable), Subject::Named(node)) => {
+                let mut own = self.disks.iter().filter(|disk| disk.node == *node);
+                own.all(is_unneeded)
+            }
+            _ => false,
+        }
     }
 
     /// Returns whether a finding follows from another one of this status, and ends with the same cure.
@@ -200,6 +222,23 @@ mod tests {
         status.findings.push(lost.clone());
         assert_eq!(status.advice(&short).rank, Rank::Effect);
         assert_eq!(status.cause_of(&short), Some(&lost));
+    }
+
+    #[test]
+    fn loss_lowers_the_redundancy_unless_no_blob_depends_on_the_disk() {
+        let mut status = example();
+        status.disks.truncate(1);
+        let findings = [
+            FindingKind::DiskOutOfService.about(status.disks[0].disk, "lost"),
+            FindingKind::StorageNodeUnreachable.about(&status.disks[0].node, "lost"),
+        ];
+        for (blobs, is_harmless) in [(Some(0), true), (Some(1), false), (None, false)] {
+            status.disks[0].affected_blobs = blobs;
+            for finding in &findings {
+                let consequence = status.advice(finding).consequence;
+                assert_eq!(consequence == NO_REDUNDANCY_LOST, is_harmless, "{blobs:?}");
+            }
+        }
     }
 
     #[test]

@@ -396,8 +396,9 @@ impl<'a> StorageReport<'a> {
     /// whole placement groups, whose narrow blobs need not have a shard there.
     fn loss(&self, blobs: Option<u64>) -> String {
         match blobs {
-            Some(0) => "; no data depends on it".to_owned(),
+            // The disk of a single server may also hold metadata, and with it small objects.
             _ if self.server.is_some() => String::new(),
+            Some(0) => "; no data depends on it".to_owned(),
             None => "; its blobs are not counted yet".to_owned(),
             Some(1) => "; 1 blob may lack shards without it".to_owned(),
             Some(blobs) => format!("; up to {blobs} blobs lack shards without it"),
