@@ -46,22 +46,21 @@ struct Responses {
 impl Inspector {
     /// Returns the status as far as the groups and nodes report it, without the list of problems.
     pub(super) async fn survey(&self, layout: &Layout, is_root_led: bool) -> ClusterStatus {
-        let topology = layout.topology();
         let (responses, places) =
             futures::join!(self.query(layout), backup::places::read(&self.meta));
         let report = &responses.metadata;
         let list = responses.processes.as_ref();
         let inventory = Inventory::new(layout, responses.storage_nodes);
         let summary = inventory.summarize(&self.summary);
+        let data_groups = &layout.topology().data_groups;
         let (counts, of_root_keys, (master_keys, of_other_keys)) = futures::join!(
             self.counter
-                .count(&topology.data_groups, &summary.affected, STATUS_TIMEOUT),
+                .count(data_groups, &summary.affected, STATUS_TIMEOUT),
             self.check_root_keys(report),
             self.check_keys(list, report, places.as_ref()),
         );
-        let full_backup = backup::views::combine(report);
         let server = self.server_status().map(|server| ServerStatus {
-            backup: full_backup.clone(),
+            backup: backup::views::combine(report),
             ..server
         });
         let mut storage = StorageReport::new(&inventory, &summary, &counts, server.as_ref());
@@ -78,38 +77,15 @@ impl Inspector {
         findings.extend(of_other_keys.into_iter().chain(of_root_keys));
         unchecked::remove_explained(&mut findings);
 
-        storage
-            .disks
-            .sort_by_key(|disk| (name_order(&disk.node), disk.path.clone()));
+        let active_format = responses.active_format;
         let mut status = ClusterStatus {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            cluster: topology.cluster,
-            topology_epoch: topology.epoch.get(),
             groups,
             blobs_on_unavailable_disks: counts.values().copied().sum(),
-            unreadable_blobs: storage.unreadable_blobs(),
-            nodes: processes::list::nodes(report, storage.nodes, list, &topology.nodes),
-            gateways: processes::list::gateways(list),
-            format: (responses.active_format).map(|active| processes::format::status(active, list)),
+            format: active_format.map(|active| processes::format::status(active, list)),
             master_keys,
-            certificates: processes::reported::certificates(list),
-            encryption: None,
-            disks: storage.disks,
-            meta_disks: report.disks(),
-            pools: storage.pools,
-            problems: Vec::new(),
             findings,
-            census: None,
-            repair: None,
-            conversions: Vec::new(),
-            hints: Vec::new(),
-            feeds: None,
-            backup: Backup::of(report).summary(),
-            not_covered: backup::gaps::find(layout, report, full_backup.as_ref()),
-            full_backup,
-            alerts: None,
-            survives: None,
             server,
+            ..describe_parts(layout, report, storage, list)
         };
         self.add_agreement(&mut status, layout, list, report);
         self.add_processes(&mut status, &responses.own, list);
@@ -309,5 +285,49 @@ impl Inspector {
 
     fn server_status(&self) -> Option<ServerStatus> {
         self.server.as_ref().map(|server| server.borrow().clone())
+    }
+}
+
+/// Returns a status that only lists the nodes, gateways, disks, pools and backups, without the result of any check.
+fn describe_parts(
+    layout: &Layout,
+    metadata: &MetadataReport,
+    mut storage: StorageReport<'_>,
+    list: Option<&ProcessList>,
+) -> ClusterStatus {
+    let topology = layout.topology();
+    let full_backup = backup::views::combine(metadata);
+    storage
+        .disks
+        .sort_by_key(|disk| (name_order(&disk.node), disk.path.clone()));
+    ClusterStatus {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        cluster: topology.cluster,
+        topology_epoch: topology.epoch.get(),
+        groups: Vec::new(),
+        blobs_on_unavailable_disks: None,
+        unreadable_blobs: storage.unreadable_blobs(),
+        nodes: processes::list::nodes(metadata, storage.nodes, list, &topology.nodes),
+        gateways: processes::list::gateways(list),
+        format: None,
+        master_keys: Vec::new(),
+        certificates: processes::reported::certificates(list),
+        encryption: None,
+        disks: storage.disks,
+        meta_disks: metadata.disks(),
+        pools: storage.pools,
+        problems: Vec::new(),
+        findings: Vec::new(),
+        census: None,
+        repair: None,
+        conversions: Vec::new(),
+        hints: Vec::new(),
+        feeds: None,
+        backup: Backup::of(metadata).summary(),
+        not_covered: backup::gaps::find(layout, metadata, full_backup.as_ref()),
+        full_backup,
+        alerts: None,
+        survives: None,
+        server: None,
     }
 }
