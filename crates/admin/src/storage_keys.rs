@@ -15,11 +15,7 @@ pub const ACCESS_KEY: &str = "cairn-storage";
 
 /// Returns the secret key of the storage keys that belong to the root's secret key.
 pub fn secret_key(root_secret_key: &str) -> String {
-    let digest = Sha256::digest(format!("{ACCESS_KEY}:{root_secret_key}"));
-    let digits = digest.iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
-    digits
-        .filter_map(|digit| char::from_digit(digit.into(), 16))
-        .collect()
+    hex::encode(Sha256::digest(format!("{ACCESS_KEY}:{root_secret_key}")))
 }
 
 /// Returns the signer with the storage keys that belong to the keys of `root`.
