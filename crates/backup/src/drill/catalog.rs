@@ -72,16 +72,10 @@ impl RestoredCatalog {
     pub(super) async fn versions(
         &self,
         bucket: &BucketEntry,
-        (after_key, after_version): ListPosition,
+        position: ListPosition,
     ) -> Result<(Vec<ListedVersion>, Option<ListPosition>)> {
-        let query = DataQuery::ListVersions(ListVersions {
-            bucket: bucket.bucket,
-            prefix: String::new(),
-            delimiter: String::new(),
-            after_key,
-            after_version,
-            limit: PAGE_LEN,
-        });
+        let query =
+            DataQuery::ListVersions(ListVersions::of_bucket(bucket.bucket, position, PAGE_LEN));
         match self.query_bucket(bucket, query).await? {
             DataView::Versions { versions, next, .. } => Ok((versions, next)),
             _ => bail!(INCONSISTENT),

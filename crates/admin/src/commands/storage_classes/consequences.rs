@@ -62,15 +62,8 @@ async fn bucket_with(
     let mut all = buckets.all(None);
     while let Some(bucket) = all.try_next().await?.map(Arc::new) {
         let mut next = Some((String::new(), None));
-        while let Some((after_key, after_version)) = next {
-            let query = ListVersions {
-                bucket: bucket.bucket,
-                prefix: String::new(),
-                delimiter: String::new(),
-                after_key,
-                after_version,
-                limit: PAGE_LEN,
-            };
+        while let Some(position) = next {
+            let query = ListVersions::of_bucket(bucket.bucket, position, PAGE_LEN);
             let page = objects.list_versions(&bucket, &query).await?.value;
             let mut contents = page
                 .versions

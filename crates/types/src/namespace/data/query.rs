@@ -217,6 +217,24 @@ pub struct ListVersions {
     pub limit: u32,
 }
 
+impl ListVersions {
+    /// Creates the query for the page of a whole bucket that follows a position.
+    pub fn of_bucket(
+        bucket: BucketId,
+        (after_key, after_version): (String, Option<NamedVersion>),
+        limit: u32,
+    ) -> Self {
+        Self {
+            bucket,
+            prefix: String::new(),
+            delimiter: String::new(),
+            after_key,
+            after_version,
+            limit,
+        }
+    }
+}
+
 /// Query for a page of open uploads.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListUploads {
