@@ -1,6 +1,7 @@
 //! Decides by its status what a running server needs. Does no I/O.
 
 use cairn_admin_api::status::{Finding, FindingKind};
+use cairn_startup::keys::master_key::remedy_for_key_file;
 
 /// Problems that only a new start, or work on the files before it, can end.
 const NEEDING_FILES: [FindingKind; 6] = [
@@ -27,7 +28,12 @@ pub(super) enum Treatment {
 
 /// Chooses the first step. `key_error` is the reason why a restart would not find the master key.
 pub(super) fn treat(findings: &[Finding], key_error: Option<&str>, has_point: bool) -> Treatment {
-    if let Some(reason) = key_error {
+    // The finding about the key file may show before `key_error` does.
+    let remedy = format!("; {}", remedy_for_key_file(""));
+    let mut reported = findings
+        .iter()
+        .filter_map(|finding| finding.message.strip_suffix(&remedy));
+    if let Some(reason) = key_error.or_else(|| reported.next()) {
         return Treatment::SaveKey(reason.to_owned());
     }
     // The backup on the disks also fails if it has changes that the metadata has lost.
@@ -92,5 +98,10 @@ mod tests {
             assert_eq!(treat(&findings, key_error, false), treatment, "{kinds:?}");
         }
         assert!(matches!(treat(&[], None, true), Treatment::Examine(_)));
+        let early = RestartBlocked.about_store(format!("gone; {}", remedy_for_key_file("")));
+        assert_eq!(
+            treat(&[early], None, false),
+            Treatment::SaveKey("gone".to_owned())
+        );
     }
 }
