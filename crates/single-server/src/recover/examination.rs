@@ -252,6 +252,9 @@ impl Examination {
         match source.and_then(|source| block_on(source.preview())?) {
             Ok(point) => Lookup::Found(Backup {
                 is_of_other_store: self.cluster.is_some_and(|own| own != point.cluster),
+                replaced: Some(self.replaced.clone())
+                    .filter(|store| store.cluster == point.cluster.to_string())
+                    .unwrap_or_default(),
                 place,
                 point,
             }),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use cairn_backup::restore::PointPreview;
+use cairn_census::restore::ReplacedStore;
 
 use crate::directories::HistorySide;
 
@@ -124,6 +125,8 @@ pub(super) struct Backup {
     pub(super) point: PointPreview,
     /// Whether the directories hold another store than that of the point.
     pub(super) is_of_other_store: bool,
+    /// Facts that the restored store takes over from the present one; empty if that is another store.
+    pub(super) replaced: ReplacedStore,
 }
 
 impl<T> Lookup<T> {

@@ -4,10 +4,13 @@ use std::path::Path;
 
 use cairn_admin_api::units::{Size, Time, objects_or_parts};
 use cairn_backup::restore::REPLACED_FOLDER;
+use cairn_config::{Keep, Period};
 
 use super::choice::{BackupWish, Obstacle, Way, Wishes};
 use super::dialog::{Need, Proposal};
-use super::facts::{CopyHealth, DirectoryState, Facts, Lookup, MetadataState, StoreContents};
+use super::facts::{
+    Backup, CopyHealth, DirectoryState, Facts, Lookup, MetadataState, StoreContents,
+};
 
 /// Note for an operator who has named a backup that is not needed.
 pub(super) const UNUSED_BACKUP: &str =
@@ -351,6 +354,30 @@ fn continue_restore(facts: &Facts) -> Proposal {
     proposal
 }
 
+/// Returns the steps by which a restored store takes over the places and the retention of the present one.
+fn carried_over(backup: &Backup) -> Vec<String> {
+    let replaced = &backup.replaced;
+    let places = replaced.places.clone().into_others(&backup.place);
+    let mut steps = Vec::from_iter(places.iter().map(|place| {
+        let location = &place.location;
+        format!("Remember {location} as a former place of the backup.")
+    }));
+    let [daily, weekly, monthly] = replaced.kept_periods;
+    let keep = Keep {
+        daily,
+        weekly,
+        monthly,
+    };
+    if let Some(retention_ms) = replaced.retention_ms {
+        let retention = Period::from_secs(retention_ms / 1000);
+        steps.push(format!("Keep backup.retention at {retention} or more."));
+    }
+    if keep != Keep::default() {
+        steps.push(format!("Keep backup.keep at {keep} or more."));
+    }
+    steps
+}
+
 fn restore_backup(facts: &Facts) -> Proposal {
     let mut proposal = Proposal::named("restore-backup");
     if facts.contents == StoreContents::Store {
@@ -377,6 +404,7 @@ fn restore_backup(facts: &Facts) -> Proposal {
         Size(point.len_bytes),
         paths.collect::<Vec<_>>().join(", ")
     ));
+    proposal.steps.extend(carried_over(backup));
     proposal = proposal.going_back_to(point.time_ms);
     if backup.is_of_other_store {
         proposal

@@ -65,6 +65,7 @@ fn backup(hours: u64) -> Backup {
             lacks: Vec::new(),
         },
         is_of_other_store: false,
+        replaced: cairn_census::restore::ReplacedStore::default(),
     }
 }
 
