@@ -70,7 +70,7 @@ impl Backups<'_> {
         findings.collect()
     }
 
-    /// Enters the places whose older points need an unused key.
+    /// Marks a key as needed if older points need it, and enters their places.
     fn hold_for_older_points(&self, key: &mut MasterKeyStatus) {
         let evidence = Evidence {
             places: self.places,
@@ -78,7 +78,7 @@ impl Backups<'_> {
             ..Evidence::default()
         };
         match evidence.may_go(Item::MasterKey(&key.id.to_string())) {
-            Ok(()) => {}
+            Ok(()) => return,
             Err(Hold::Places(places)) => {
                 key.needed_at = places.iter().map(|one| one.location.clone()).collect();
                 key.needed_at.dedup();
@@ -88,11 +88,11 @@ impl Backups<'_> {
                 );
             }
             Err(Hold::Unknown | Hold::NotDue) => {
-                key.state = MasterKeyState::Needed;
                 "keep it: the keys of the older backups are not known yet"
                     .clone_into(&mut key.note);
             }
         }
+        key.state = MasterKeyState::Needed;
     }
 
     /// Returns the reason why a backup needs a key that has sealed no secret since `since_ms`.
@@ -192,7 +192,7 @@ mod tests {
             assert_eq!(old_key(None, Some(&backup)).state, MasterKeyState::Needed);
         }
         let key = old_key(None, Some(&full(&[NEW], &[OLD])));
-        assert_eq!(key.state, MasterKeyState::Unused);
+        assert_eq!(key.state, MasterKeyState::Needed);
         assert!(key.note.contains("older backups"), "{}", key.note);
         assert_eq!(key.needed_at.len(), 1);
     }

@@ -16,7 +16,8 @@ ROTATE = ("rotate", "master-key")
 
 
 def is_old_key_unused(status: Status) -> bool:
-    states = [key["state"] for key in status.field("master_keys") or []]
+    """A key that only older backups need counts too, because the safe copy keeps it."""
+    states = ["unused" if key.get("needed_at") else key["state"] for key in status.field("master_keys") or []]
     return len(states) > 1 and sorted(set(states)) == ["current", "unused"]
 
 

@@ -28,8 +28,9 @@ fn node_that_has_missed_a_rotation_leaves_the_backups_to_another() {
     let old_key = fs::read_to_string(&common).unwrap();
     stop_and_give_key(&cluster, stale, &old_key);
     fs::write(&common, format!("{OTHER_KEY}\n{old_key}")).unwrap();
-    wait_for_json(&cluster, "the old key is unused", |status| {
-        status["master_keys"][1]["state"] == "unused"
+    wait_for_json(&cluster, "the old key may leave the file", |status| {
+        let key = &status["master_keys"][1];
+        key["state"] == "unused" || key["needed_at"].is_array()
     });
     fs::write(&common, OTHER_KEY).unwrap();
     cluster.control("start", &[stale]);

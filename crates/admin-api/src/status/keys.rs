@@ -27,7 +27,7 @@ pub struct MasterKeyStatus {
     pub state: MasterKeyState,
     /// Explanation of the state for humans.
     pub note: String,
-    /// Paths or URLs of the places whose older backups need an unused key, or may do so.
+    /// Paths or URLs of the places whose older backups need the key, or may do so. Empty while anything else needs it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub needed_at: Vec<String>,
 }
@@ -40,7 +40,7 @@ pub enum MasterKeyState {
     Current,
     /// The key must not be removed.
     Needed,
-    /// The store and its newest backups work without the key. Older ones may not: see `needed_at`.
+    /// The store and all its known backups work without the key.
     Unused,
     /// The key seals secrets, but no running process has it.
     Missing,

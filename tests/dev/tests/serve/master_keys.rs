@@ -81,14 +81,16 @@ fn disk_that_has_missed_a_rotation_gets_the_new_key_on_its_return_and_at_a_start
 }
 
 #[test]
-fn old_key_is_unused_only_when_the_newest_backup_restores_without_it() {
+fn old_key_is_left_to_older_backups_only_when_the_newest_one_restores_without_it() {
     let (scratch, options) = super::backup::with_backup(1);
     let options = options.env("CAIRN_BACKUP_INTERVAL", "200ms");
     let server = start_with_objects(&options);
     run(&server, "backup now --wait", 0);
     let file = scratch.path().join("key");
     fs::write(&file, format!("{NEW_KEY}{}", read(&file))).unwrap();
-    wait_for_old_key(&server, |key| key["state"] == "unused");
+    wait_for_old_key(&server, |key| {
+        key["state"] == "needed" && key["needed_at"].is_array()
+    });
     server.kill();
 
     fs::write(&file, NEW_KEY).unwrap();

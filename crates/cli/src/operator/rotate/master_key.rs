@@ -159,6 +159,9 @@ fn needed_keys(status: &ClusterStatus, ids: &[KeyId]) -> Result<Vec<KeyId>> {
     }
     for (position, id) in ids.iter().enumerate() {
         let key = status.master_keys.iter().find(|key| key.id == *id);
+        if position > 0 && key.is_some_and(|key| !key.needed_at.is_empty()) {
+            continue;
+        }
         match (position, key.map(|key| (key.state, &key.note))) {
             // A later key without a state is from an outdated copy of the file: no process and no secret has it.
             (0, Some((MasterKeyState::Current, _)))
