@@ -3,7 +3,7 @@
 //! The writer of the backup enters what it finds at its destination. An entry is replaced only by a look at the same
 //! points, so another disk at the same path is another place. Only an operator removes an entry.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cairn_cluster_client::{MutateError, QueryError, WorkRecords};
@@ -60,6 +60,8 @@ pub struct KnownPlace {
     pub has_unread_points: bool,
     /// Whether a point was written or restored since the place was last seen.
     pub is_outdated: bool,
+    /// Folders of the other histories, whose points never expire, each with the number of its last point.
+    pub other_histories: BTreeMap<String, u64>,
 }
 
 /// Part of `LAST_POINT_RECORD`.

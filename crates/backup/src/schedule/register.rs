@@ -15,6 +15,8 @@ use crate::verification::KeptPoints;
 pub(super) struct Register {
     /// Points of each other history, by its beginning. The file of each is read once.
     histories: BTreeMap<u64, KeptPoints>,
+    /// Number of the last point of each other history that has one, by its folder.
+    newest_points: BTreeMap<String, u64>,
     /// Ids of the master keys that the points of all histories need.
     pub(super) master_keys: BTreeSet<String>,
 }
@@ -38,6 +40,7 @@ impl Register {
         for points in self.histories.values().chain([kept]) {
             points.add_to(&mut found, &mut listed);
         }
+        found.other_histories.clone_from(&self.newest_points);
         found.points = listed.len() as u64;
         found.newest_point = listed.last().copied().unwrap_or(0);
         self.master_keys.clone_from(&found.master_keys);
@@ -53,12 +56,16 @@ impl Register {
         archives.retain(|archive| archive.history_ms != present_ms);
         let exists = |history_ms: u64| archives.iter().any(|one| one.history_ms == history_ms);
         self.histories.retain(|history_ms, _| exists(*history_ms));
+        let mut newest_points = BTreeMap::new();
         for archive in &archives {
             let numbers = archive.numbers().await?;
+            let newest = numbers.iter().max();
+            newest_points.extend(newest.map(|number| (archive.folder(), *number)));
             let points = self.histories.entry(archive.history_ms).or_default();
             let reading = points.update(archive, &numbers, Duration::ZERO, Duration::ZERO);
             reading.await?;
         }
+        self.newest_points = newest_points;
         Ok(())
     }
 }

@@ -3,6 +3,7 @@
 use cairn_admin_api::backup::describe_place;
 use cairn_admin_api::printable::quote;
 use cairn_admin_api::status::{Finding, FindingKind, STATUS_TIMEOUT, Subject};
+use cairn_admin_api::units::Time;
 use cairn_census::backup_places::{BackupPlaces, KnownPlace};
 use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{MetaClient, WorkRecords};
@@ -30,7 +31,7 @@ pub fn check_destination(places: &BackupPlaces, metadata: &MetadataReport) -> Op
     places.present.as_ref().filter(|_| is_lost).map(lost)
 }
 
-/// Returns that problem, and a warning for each former place that keeps deleted objects in the cold tiers.
+/// Returns that problem, and a warning for each former place or history that keeps deleted objects in the cold tiers.
 pub(crate) fn check(
     places: &BackupPlaces,
     layout: &Layout,
@@ -52,7 +53,7 @@ pub fn assume_destination(places: &mut BackupPlaces, metadata: &MetadataReport) 
     }
 }
 
-/// Warns of each former place if the store has a tier. One that no class is mapped to may still have objects.
+/// Warns of each former place and outlived history if the store has a tier. One that no class is mapped to may still have objects.
 fn check_former(mut places: BackupPlaces, metadata: &MetadataReport) -> Vec<Finding> {
     let nodes = metadata.nodes().iter();
     let mut settings = nodes.filter_map(|node| node.settings.as_ref());
@@ -60,7 +61,33 @@ fn check_former(mut places: BackupPlaces, metadata: &MetadataReport) -> Vec<Find
         return Vec::new();
     }
     assume_destination(&mut places, metadata);
-    places.former.iter().map(holding).collect()
+    let mut findings: Vec<_> = places.former.iter().map(holding).collect();
+    let retention_ms = views::combine(metadata).and_then(|full| full.retention_ms);
+    if let Some((place, retention_ms)) = places.present.as_ref().zip(retention_ms) {
+        findings.extend(check_histories(place, retention_ms));
+    }
+    findings
+}
+
+/// Warns of each other history whose points are all older than the retention, counted from the place's newest point.
+fn check_histories(place: &KnownPlace, retention_ms: u64) -> impl Iterator<Item = Finding> {
+    let histories = place.other_histories.iter();
+    let outlived = histories
+        .filter(move |(_, newest)| newest.saturating_add(retention_ms) < place.newest_point);
+    outlived.map(|(folder, newest)| {
+        let path = format!("{}/{folder}", place.location);
+        let cause = format!(
+            "deleted objects stay in the cold tiers for the points of an earlier history, which end at {} and never \
+             expire",
+            Time(*newest)
+        );
+        let cure = format!(
+            "when neither you nor a copy of the store needs those points, and no lock holds them, delete the folder {path}"
+        );
+        FindingKind::BackupHolding
+            .about(Subject::Place(path), cause)
+            .cure(cure)
+    })
 }
 
 fn lost(place: &KnownPlace) -> Finding {
@@ -121,6 +148,18 @@ mod tests {
             let findings = check_former(places.clone(), &MetadataReport::new(vec![node]));
             assert_eq!(findings.len(), count, "{tier:?} {location}");
         }
+    }
+
+    #[test]
+    fn earlier_history_is_a_warning_once_the_retention_has_passed_its_last_point() {
+        let place = KnownPlace {
+            newest_point: 100,
+            other_histories: [("old".to_owned(), 10), ("recent".to_owned(), 80)].into(),
+            ..KnownPlace::at("/a")
+        };
+        let findings: Vec<_> = check_histories(&place, 30).collect();
+        assert_eq!(findings.len(), 1);
+        assert!(findings[0].message.contains("/a/old"), "{findings:?}");
     }
 
     #[test]
