@@ -7,11 +7,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_cluster_client::{Blobs, MetaClient};
+use cairn_types::archive::RemoteCopy;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::data::GroupStatus;
 use futures::future::try_join_all;
 
 use crate::backup_places::{BackupPlaces, KnownPlace};
+use crate::history::{History, place_of_tier};
 
 /// Time by which the system clock may be ahead of a group's last command, in milliseconds. A group follows such a step
 /// at once, and gets a command more often than that.
@@ -31,6 +33,8 @@ pub struct Evidence<'a> {
     pub destination: Option<&'a str>,
     /// Numbers of the points of all histories that were just listed there.
     pub listed: Option<&'a BTreeSet<u64>>,
+    /// Present history of the store.
+    pub history: Option<&'a History>,
 }
 
 /// Subject of a deletion.
@@ -45,6 +49,10 @@ pub enum Item<'a> {
     },
     /// Copy in a cold tier that neither the store nor one of the listed points refers to.
     ArchivedObject,
+    /// The same copy, as far as other copies of the store are concerned. They cannot be ruled out by their silence,
+    /// because a machine may be switched off for any time. So a store deletes only what it has written itself, unless
+    /// an operator confirms that it has the tier to itself.
+    SharedObject(&'a RemoteCopy),
     /// Master key with this id, which the running store no longer needs.
     MasterKey(&'a str),
 }
@@ -97,6 +105,13 @@ impl<'a> Evidence<'a> {
                 let places = places?;
                 let unseen = places.present.iter().filter(|place| !is_listed(place));
                 places.former.iter().chain(unseen).collect()
+            }
+            Item::SharedObject(copy) => {
+                let is_own = self.history.is_some_and(|history| {
+                    !history.has_inherited(copy.id)
+                        || history.has_to_itself(&place_of_tier(&copy.tier))
+                });
+                return is_own.then_some(()).ok_or(Hold::Unknown);
             }
             Item::MasterKey(id) => {
                 let places = places?;
@@ -177,6 +192,7 @@ mod tests {
     use cairn_types::time::Timestamp;
 
     use super::*;
+    use crate::history::PlaceRecord;
 
     const HOUR_MS: u64 = 60 * 60 * 1000;
 
@@ -262,6 +278,44 @@ mod tests {
                 ..Evidence::default()
             };
             assert_eq!(evidence.may_go(Item::ArchivedObject).is_ok(), may_go);
+        }
+    }
+
+    #[test]
+    fn inherited_object_stays_until_the_tier_is_confirmed_as_exclusive_since_the_last_promotion() {
+        let history = |began_ms, promoted_ms, exclusive_ms| {
+            let place = PlaceRecord {
+                exclusive_ms,
+                ..PlaceRecord::default()
+            };
+            History {
+                began_ms,
+                promoted_ms,
+                places: [(place_of_tier("cold"), place)].into(),
+                ..History::default()
+            }
+        };
+        let original = History::default();
+        let promoted = history(5, 7, 0);
+        for (writer, deleter, may_go) in [
+            (&original, Some(&original), true),
+            (&original, None, false),
+            (&original, Some(&promoted), false),
+            (&promoted, Some(&promoted), true),
+            (&original, Some(&history(5, 7, 7)), true),
+            (&original, Some(&history(0, 9, 0)), false),
+            (&promoted, Some(&history(8, 9, 7)), false),
+        ] {
+            let copy = RemoteCopy {
+                id: writer.copy_id(u128::MAX),
+                tier: "cold".to_owned(),
+            };
+            let evidence = Evidence {
+                history: deleter,
+                ..Evidence::default()
+            };
+            let verdict = evidence.may_go(Item::SharedObject(&copy));
+            assert_eq!(verdict.is_ok(), may_go, "{writer:?} {deleter:?}");
         }
     }
 

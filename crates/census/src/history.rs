@@ -5,10 +5,11 @@
 //! history/promotion       time of the last promotion
 //! history/write           latest beginning or promotion after which the quiet store has taken a client's write
 //! history/place/<name>    PlaceRecord, in JSON
+//! history/waiting/<name>  exists while the deletion of inherited copies from a tier waits for an operator
 //! restore                 time of the last restore, which names the history in earlier releases
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_cluster_client::{MutateError, QueryError, WorkRecords};
 use cairn_types::time::Timestamp;
@@ -18,7 +19,11 @@ const HISTORY_RECORD: &str = "history";
 const PROMOTION_RECORD: &str = "history/promotion";
 const WRITE_RECORD: &str = "history/write";
 const PLACE_PREFIX: &str = "history/place/";
+const WAITING_PREFIX: &str = "history/waiting/";
 const RESTORE_RECORD: &str = "restore";
+
+/// Bits of a copy's id that identify the beginning or promotion after which it was written. The others are random.
+const WRITER_MASK: u128 = 0xffff_ffff;
 
 /// Present history of a store. Times are in milliseconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -37,6 +42,8 @@ pub struct History {
     pub has_quiet_writes: bool,
     /// Shared places, by their settings: `backup`, `tiers.NAME` or `serve.state_directory`.
     pub places: BTreeMap<String, PlaceRecord>,
+    /// Tiers, named like their places, in which freed copies have stayed because they are inherited.
+    pub waiting: BTreeSet<String>,
 }
 
 /// Event that has begun a history.
@@ -64,6 +71,12 @@ pub enum Cause {
 pub struct PlaceRecord {
     /// Path or URL. With another one, the place is a new one.
     pub location: String,
+    /// URL that the settings have for a tier instead, although the tier's copies are not there.
+    pub empty_location: Option<String>,
+    /// Whether an operator has agreed to the next change of a tier's URL.
+    pub may_move: bool,
+    /// Beginning or promotion after which an operator has confirmed that no other copy of the store uses the tier.
+    pub exclusive_ms: u64,
     /// Name of the file in which the store has last seen or written its mark.
     pub mark: Option<String>,
     /// Promotion for which the store has taken the place over.
@@ -116,6 +129,8 @@ impl History {
             } else if let Some(name) = record.name.strip_prefix(PLACE_PREFIX) {
                 let place = serde_json::from_str(&text).unwrap_or_default();
                 history.places.insert(name.to_owned(), place);
+            } else if let Some(name) = record.name.strip_prefix(WAITING_PREFIX) {
+                history.waiting.insert(name.to_owned());
             }
         }
         let restored_ms = number(
@@ -174,6 +189,39 @@ impl History {
         records.put(WRITE_RECORD, value.into()).await
     }
 
+    /// Stores whether inherited copies wait for their deletion in the place with this name.
+    ///
+    /// # Errors
+    /// See `MutateError`.
+    pub async fn store_waiting(
+        records: &WorkRecords,
+        place: &str,
+        is_waiting: bool,
+    ) -> Result<(), MutateError> {
+        let value = if is_waiting { "waiting" } else { "" };
+        let name = format!("{WAITING_PREFIX}{place}");
+        records.put(&name, value.into()).await
+    }
+
+    /// Makes the id of a new copy in a tier from a random number.
+    pub fn copy_id(&self, random: u128) -> u128 {
+        match self.latest_event_ms() {
+            0 => random,
+            event_ms => (random & !WRITER_MASK) | (u128::from(event_ms) & WRITER_MASK),
+        }
+    }
+
+    /// Whether a copy in a tier is from before the last beginning or promotion, so that other stores may refer to it.
+    pub fn has_inherited(&self, copy_id: u128) -> bool {
+        self.copy_id(copy_id) != copy_id
+    }
+
+    /// Whether an operator has confirmed, since the last beginning or promotion, that only this store uses a place.
+    pub fn has_to_itself(&self, place: &str) -> bool {
+        let place = self.places.get(place);
+        place.is_some_and(|place| place.exclusive_ms == self.latest_event_ms())
+    }
+
     /// Whether an operator has promoted the store since this history began.
     pub fn is_promoted(&self) -> bool {
         self.promoted_ms > self.began_ms
@@ -191,7 +239,7 @@ impl History {
     }
 
     /// Returns the time of the beginning or of the last promotion, whichever is later.
-    fn latest_event_ms(&self) -> u64 {
+    pub fn latest_event_ms(&self) -> u64 {
         self.began_ms.max(self.promoted_ms)
     }
 
@@ -246,6 +294,11 @@ impl PlaceObstacle {
     pub fn message(self, name: &str, place: &PlaceRecord) -> String {
         let location = &place.location;
         match self {
+            Self::Missing if let Some(empty) = &place.empty_location => format!(
+                "the archived objects of {name} were stored in {location}, but are not found in {empty}, which the \
+                 settings now name, so nothing is written to the tier or deleted from it: put the former address \
+                 back, or copy the objects; if they are lost for good, run `cairn admin accept-place {name}`"
+            ),
             Self::Missing => format!(
                 "{location} lacks the mark that this store left there, so nothing is written to it or deleted from it: \
                  mount or restore it; if it is meant to be new, run `cairn admin accept-place {name}`"
@@ -268,6 +321,11 @@ impl PlaceObstacle {
             ),
         }
     }
+}
+
+/// Returns the name of a cold tier's place.
+pub fn place_of_tier(tier: &str) -> String {
+    format!("tiers.{tier}")
 }
 
 fn number(text: Option<&str>) -> u64 {

@@ -447,10 +447,16 @@ pub(crate) enum AdminCommand {
     /// Use a backup's place or a cold tier that was emptied or replaced.
     ///
     /// A store leaves a mark in each such place. If the mark is gone, the place may be an empty mount point, so the
-    /// store writes nothing there until you run this command. A changed URL needs no command.
+    /// store writes nothing there until you run this command.
+    ///
+    /// After a promotion, the command also confirms that no other copy of the store uses a cold tier. Until then, the
+    /// store deletes no object there that was archived before the promotion.
     AcceptPlace {
         /// `backup`, or a cold tier as `tiers.NAME`.
         place: String,
+        /// Go on without a confirmation. Without a terminal, this replaces the answer wherever one is needed.
+        #[arg(long)]
+        yes: bool,
     },
     /// Create certificates for TLS inside a cluster.
     ///

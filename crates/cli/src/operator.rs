@@ -171,7 +171,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
             (server.restore_metadata)(&arguments.target, json, restore)?;
         }
         AdminCommand::Promote { dry_run } => history::promote(&cli()?, *dry_run)?,
-        AdminCommand::AcceptPlace { place } => history::accept_place(&cli()?, place)?,
+        AdminCommand::AcceptPlace { place, yes } => history::accept_place(&cli()?, place, *yes)?,
         AdminCommand::Ca(arguments) => ca::run(arguments, json)?,
         AdminCommand::Rotate(rotation) => return rotate::run(&arguments.target, json, rotation),
         AdminCommand::Grant(grant) => grants::grant(&cli()?, grant)?,

@@ -175,6 +175,7 @@ impl Keeper {
             if change.test.is_none() && !outcome.changed.is_empty() {
                 let former = progress.record.clone();
                 self.store(progress, next).await?;
+                self.allow_moves(&former, &progress.record).await;
                 self.apply(progress).await;
                 self.compare_moved_tiers(&former, &progress.record).await;
                 outcome.revision = progress.record.revision;

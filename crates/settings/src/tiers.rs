@@ -43,7 +43,7 @@ impl Keeper {
         next: &Record,
     ) -> Result<Vec<String>, ChangeError> {
         let affected = relocated(record, next);
-        let mut consequences = self.check_resumed(record, next, &affected).await?;
+        let mut consequences = Vec::new();
         if affected.is_empty() {
             return Ok(consequences);
         }
@@ -68,30 +68,23 @@ impl Keeper {
         Ok(consequences)
     }
 
-    /// Returns a consequence for each suspended tier that a restored or copied store is to use again at the same place.
-    async fn check_resumed(
-        &self,
-        record: &Record,
-        next: &Record,
-        relocated: &BTreeSet<&str>,
-    ) -> Result<Vec<String>, ChangeError> {
-        let mut resumed = &names(record) - relocated;
-        resumed.retain(|tier| is_suspended(record, tier) && !is_suspended(next, tier));
-        if resumed.is_empty()
-            || History::load(&self.storage.records())
-                .await?
-                .cause
-                .is_none()
-        {
-            return Ok(Vec::new());
+    /// Records that `check_tiers` has passed the new places of the tiers, so that their first use needs no other check.
+    /// After a failure, a place without the copies needs `cairn admin accept-place`.
+    pub(crate) async fn allow_moves(&self, record: &Record, next: &Record) {
+        let records = self.storage.records();
+        for tier in &relocated(record, next) & &names(next) {
+            let allowed = async {
+                let name = section(tier);
+                if let Some(mut place) = History::load(&records).await?.places.remove(&name) {
+                    place.may_move = true;
+                    place.store(&records, &name).await?;
+                }
+                Ok::<_, ChangeError>(())
+            };
+            if let Err(error) = allowed.await {
+                tracing::debug!(%error, tier, "failed to record the move of a cold tier");
+            }
         }
-        let describe = |tier: &str| {
-            format!(
-                "this store is a restored or copied one: if its original still uses tier {tier}, that loses the \
-                 archived objects that are deleted here, so give the tier another url instead"
-            )
-        };
-        Ok(resumed.into_iter().map(describe).collect())
     }
 
     /// Has all copies looked up after a tier has got another place, because `check_tiers` has tried only a sample.
@@ -152,9 +145,10 @@ impl Keeper {
                     ", which the original of this store may need too: first give the tier another url here"
                 }
                 0 => {
-                    ": Cairn deletes them within ten minutes once no point of a backup is older than their deletion. To be \
-                     quicker than the retention, run `cairn admin backup now --wait`, and `cairn admin backup forget` \
-                     for older points and former places. If the tier's server is gone, first give it an empty bucket"
+                    ": Cairn deletes them within ten minutes once no point of a backup is older than their deletion. Run \
+                     `cairn admin backup now --wait`, and `cairn admin backup forget` for older points and former \
+                     places. Points from before a recovery never expire, and that command names their folder. Also \
+                     see `cairn admin status`. If the tier's server is gone, first give it an empty bucket"
                 }
                 _ => {
                     ": delete them, after restoring those that you need and copying them to another storage class"

@@ -18,7 +18,7 @@ pub struct Archive {
 /// Object in a cold tier. It holds the bodies of a version in order and as stored, so encrypted if they are.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoteCopy {
-    /// Random id, from which the object's key is made.
+    /// Id from which the object's key is made. At least its upper 96 bits are random.
     pub id: u128,
     /// Name of the tier, in the format of a node's name.
     pub tier: String,

@@ -214,9 +214,9 @@ kinds! {
         page: BACKUPS,
     }
     PlaceMissing = "place-missing", Problem, "Backup place or tier is missing" {
-        meaning: "`backup.destination` or a cold tier lacks the mark that the store left there, so nothing is written to it.",
+        meaning: "`backup.destination` or a cold tier lacks the mark that the store left there. Or a file or variable has given a tier an address without its objects.",
         consequence: "Nothing is written to that place, and its earlier contents may be gone.",
-        cure: "Mount it. If it was emptied or replaced on purpose, run `cairn admin accept-place`.",
+        cure: "Mount it, or correct the address. If it was emptied or replaced on purpose, run `cairn admin accept-place`.",
         page: COPIES,
     }
     OtherCopy = "other-copy", Problem, "Another copy of this store" {
@@ -262,9 +262,9 @@ kinds! {
         page: BACKUPS,
     }
     BackupHolding = "backup-holding", Warning, "Old copies kept for the backup" {
-        meaning: "Old data is kept for a backup that is behind, or for the points at a former `backup.destination`.",
+        meaning: "Old data is kept for a backup that is behind, for the points at a former `backup.destination`, or for those from before a recovery.",
         consequence: "Converted objects take their space twice, or deleted objects stay in the cold tiers, so that a restore can still read them.",
-        cure: "Make the backup work again. Give up a former place with `cairn admin backup forget --place`.",
+        cure: "Make the backup work again. Give up a former place with `cairn admin backup forget --place`. Delete the folder of an earlier history.",
         page: BACKUPS,
     }
     BackupLock = "backup-lock", Warning, "The backup's lock needs attention" {
@@ -538,9 +538,9 @@ kinds! {
         page: STORAGE_CLASSES,
     }
     TierKeepsSpace = "tier-keeps-space", Warning, "Cold tier frees no space" {
-        meaning: "The bucket of a cold tier has versioning, and keeps the versions that Cairn deletes.",
+        meaning: "The bucket of a cold tier has versioning, and keeps the versions that Cairn deletes. Or the store was promoted, and another copy of it may need the objects from before.",
         consequence: "Deleted objects keep their space in the tier, and may be billed.",
-        cure: "Give the bucket a lifecycle rule that expires all noncurrent versions, and let the tier's key read it.",
+        cure: "Give the bucket a lifecycle rule that expires all noncurrent versions, and let the tier's key read it. After a promotion, run `cairn admin accept-place` once no other copy uses the tier.",
         page: STORAGE_CLASSES,
     }
     ConsumerFailing = "consumer-failing", Warning, "Delivery failing" {

@@ -67,9 +67,8 @@ impl Promotion {
     pub fn effect_on_shared_tiers(&self) -> Option<String> {
         (!self.tiers.is_empty()).then(|| {
             format!(
-                "Any other copy that uses the tier {} loses the archived objects that are deleted here. If the original \
-                 stays in use, each tier here needs a url of its own before the promotion: check that with \
-                 `cairn admin config show tiers`.",
+                "Any other copy that uses the tier {} becomes quiet. If the original stays in use, each tier here needs \
+                 a url of its own before the promotion: check that with `cairn admin config show tiers`.",
                 self.tiers.join(" or ")
             )
         })
@@ -82,6 +81,9 @@ impl Promotion {
 pub struct PlaceReference {
     /// `backup` or `tiers.NAME`.
     pub place: String,
+    /// Whether the operator has agreed to the consequences that [`ChangeError::Unconfirmed`] lists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub yes: bool,
 }
 
 /// Result in the format of `cairn admin accept-place --json`.
@@ -223,27 +225,47 @@ async fn lifecycle_buckets(buckets: &Buckets) -> Result<Vec<String>, QueryError>
     }
 }
 
-/// Makes the store forget the mark that it has left in a place, so that it writes a new one.
+/// Makes the store forget the mark that it has left in a place, so that it writes a new one. In a tier that is not
+/// missing, also allows the deletion of inherited copies, if some wait for that.
 pub(crate) async fn accept_place(
     admin: &Admin,
-    PlaceReference { place }: PlaceReference,
+    PlaceReference { place, yes }: PlaceReference,
 ) -> Result<AcceptedPlace, ChangeError> {
     admin.manager.require_format(QUIET_VERSION).await?;
     let records = WorkRecords::new(admin.manager.meta.clone());
-    let Some(record) = History::load(&records).await?.places.remove(&place) else {
+    let history = History::load(&records).await?;
+    let Some(record) = history.places.get(&place).cloned() else {
         return Err(ChangeError::refused(
             "this store has used no such place: name `backup`, or a cold tier as `tiers.NAME`",
         ));
     };
+    let takes_inherited = history.waiting.contains(&place) && record.obstacle.is_none();
+    if takes_inherited {
+        let loss = format!(
+            "Any other copy of this store that uses {}, even one that is switched off now, loses the archived objects \
+             that were or will be deleted here.",
+            record.location
+        );
+        ChangeError::require_consent(yes, &[loss])?;
+    }
     let accepted = PlaceRecord {
         mark: None,
+        may_move: record.empty_location.is_some(),
+        exclusive_ms: if takes_inherited {
+            history.latest_event_ms()
+        } else {
+            record.exclusive_ms
+        },
         obstacle: record.obstacle.filter(|one| *one != PlaceObstacle::Missing),
         ..record
     };
     accepted.store(&records, &place).await?;
+    if takes_inherited {
+        History::store_waiting(&records, &place, false).await?;
+    }
     tracing::info!(place, "an operator accepted a place");
     use_places_now(admin).await;
     Ok(AcceptedPlace {
-        location: accepted.location,
+        location: accepted.empty_location.unwrap_or(accepted.location),
     })
 }

@@ -7,6 +7,7 @@
 
 mod files;
 mod follower;
+mod location;
 mod while_quiet;
 
 use std::io;
@@ -14,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
+use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord, place_of_tier};
 use cairn_cluster_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_meta::BackupStore;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
@@ -109,6 +110,8 @@ struct Progress {
     passed: Option<(Duration, Access)>,
     /// Folder of the former history, which a backup that was under way must not change any more.
     closed_folder: Option<String>,
+    /// Names of some copies that a tier must have at a new location; `None` until they are needed.
+    sample: Option<Vec<String>>,
 }
 
 impl Place {
@@ -134,7 +137,7 @@ impl Place {
     pub(super) fn name(&self) -> String {
         match &self.kind {
             Kind::FullBackup | Kind::MetadataBackup => "backup".to_owned(),
-            Kind::Tier(name) => format!("tiers.{name}"),
+            Kind::Tier(name) => place_of_tier(name),
             Kind::StateDirectory => "serve.state_directory".to_owned(),
         }
     }
@@ -270,10 +273,12 @@ impl Place {
             .and_then(|_| self.path(connection, history.parent_ms, ""));
         let stored = history.places.get(&name).cloned().unwrap_or_default();
         let mut record = stored.clone();
-        if record.location != self.location {
-            record.location.clone_from(&self.location);
-            record.mark = None;
-            record.obstacle = None;
+        let entering = self.enter_location(connection, progress, access, &mut record);
+        if !entering.await? {
+            if record != stored {
+                record.store(records, &name).await?;
+            }
+            return Ok(Some(PlaceObstacle::Missing.message(&name, &record)));
         }
         let takes_over = record.promoted_ms != history.promoted_ms;
         let renewing = self.renew(connection, progress, access, &history, &mut record);

@@ -8,7 +8,7 @@ use cairn_admin::history::{
 };
 use cairn_admin_api::units::{Time, counted};
 
-use super::{Cli, request};
+use super::{Cli, block_on, consent, request};
 use crate::text::Text;
 
 pub(super) fn promote(cli: &Cli, is_dry_run: bool) -> Result<()> {
@@ -19,10 +19,13 @@ pub(super) fn promote(cli: &Cli, is_dry_run: bool) -> Result<()> {
     cli.print(&promotion, || promotion.text())
 }
 
-pub(super) fn accept_place(cli: &Cli, place: &str) -> Result<()> {
+pub(super) fn accept_place(cli: &Cli, place: &str, yes: bool) -> Result<()> {
     let place = place.to_owned();
-    let accepted: AcceptedPlace =
-        request(cli.api.post(ACCEPT_PLACE_PATH, &PlaceReference { place }))?;
+    let mut body = PlaceReference { place, yes };
+    let accepted: AcceptedPlace = consent::send(|yes| {
+        body.yes |= yes;
+        block_on(cli.api.post(ACCEPT_PLACE_PATH, &body))
+    })?;
     cli.print(&accepted, || {
         format!("accepted {} as it is now", accepted.location)
     })

@@ -3,6 +3,8 @@
 use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
+use cairn_census::history::History;
+use cairn_cluster_client::WorkRecords;
 use cairn_engine::ReadError;
 use cairn_runtime::random;
 use cairn_types::archive::RemoteCopy;
@@ -31,8 +33,9 @@ impl Transfers {
         {
             return Err(TransferError::Postponed);
         }
+        let history = History::load(&WorkRecords::new(self.meta.clone())).await?;
         let copy = RemoteCopy {
-            id: random::u128(),
+            id: history.copy_id(random::u128()),
             tier: tier.to_owned(),
         };
         let active = self.tiers.activate(copy.id);

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_census::backup_places::BackupPlaces;
+use cairn_census::deletion::{Evidence, Item};
+use cairn_census::history::{History, place_of_tier};
 use cairn_census::tiers::TierState;
 use cairn_cluster_client::{Changes, WorkRecords};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job};
@@ -172,6 +174,17 @@ impl Transfers {
             .ok()
     }
 
+    /// Whether copies may be deleted from a tier now. The history is read after the guard, whose check ends an
+    /// operator's confirmation that was given for another address of the tier.
+    async fn may_delete(&self, tier: &str, copies: &[RemoteCopy]) -> io::Result<bool> {
+        if !(self.guard)(tier, TierAccess::Delete).await? {
+            return Ok(false);
+        }
+        let history = History::load(&WorkRecords::new(self.meta.clone())).await;
+        let history = history.as_ref().ok();
+        Ok(!copies.iter().any(|copy| may_be_shared(history, copy)))
+    }
+
     async fn delete_copy(&self, copy: &RemoteCopy) -> Result<Space, TierError> {
         let failed = |reason| Operation::Delete.failed(copy, reason);
         let series = self.tiers.series(copy).map_err(failed)?;
@@ -235,10 +248,33 @@ impl Pass<'_> {
             let abandoned: Vec<_> = abandoned.map(|row| row.copy.id).collect();
             schedule.free_copies(group, &abandoned).await?;
             freed.retain(|row| !holds.covers(row.since));
+            let inherited = self.withhold_inherited(&mut freed).await?;
             let earliest = self.delete_unheld(group, freed, holds).await?;
-            left = left.into_iter().chain(earliest).min();
+            left = left.into_iter().chain(inherited).chain(earliest).min();
         }
         Ok(false)
+    }
+
+    /// Takes the copies that another copy of the store may need out of `freed`, and records their tiers for the status.
+    /// Returns the date of the earliest one.
+    async fn withhold_inherited(
+        &self,
+        freed: &mut Vec<UnreferencedCopy>,
+    ) -> Result<Option<Timestamp>, StepError> {
+        if freed.is_empty() {
+            return Ok(None);
+        }
+        let records = WorkRecords::new(self.transfers.meta.clone());
+        let mut history = History::load(&records).await?;
+        let inherited = freed.extract_if(.., |row| may_be_shared(Some(&history), &row.copy));
+        let inherited: Vec<_> = inherited.collect();
+        for row in &inherited {
+            let place = place_of_tier(&row.copy.tier);
+            if history.waiting.insert(place.clone()) {
+                History::store_waiting(&records, &place, true).await?;
+            }
+        }
+        Ok(inherited.iter().map(|row| row.since).min())
     }
 
     /// Deletes the freed copies that no point needs, and enters the others in `holds`. Returns the date of the earliest
@@ -319,7 +355,7 @@ impl Pass<'_> {
             if self.unavailable.contains(tier) {
                 break;
             }
-            let results = match (self.transfers.guard)(tier, TierAccess::Delete).await {
+            let results = match self.transfers.may_delete(tier, batch).await {
                 Ok(true) => {
                     join_all(batch.iter().map(|copy| self.transfers.delete_copy(copy))).await
                 }
@@ -348,6 +384,14 @@ impl Pass<'_> {
         }
         deleted
     }
+}
+
+fn may_be_shared(history: Option<&History>, copy: &RemoteCopy) -> bool {
+    let evidence = Evidence {
+        history,
+        ..Evidence::default()
+    };
+    evidence.may_go(Item::SharedObject(copy)).is_err()
 }
 
 #[cfg(test)]

@@ -434,6 +434,13 @@ fn store_whose_tier_was_taken_over_only_reads_it_and_expires_nothing_until_it_is
 
     admin(server, "promote");
     eventually(server, || {
+        server.admin_status().contains("tier-keeps-space")
+    });
+    let refused = server.admin(&["accept-place", "tiers.cold"]);
+    assert!(refused.stderr.contains("switched off") && !refused.status.success());
+    assert!(before.iter().all(|copy| pair.copies().contains(copy)));
+    admin(server, "accept-place tiers.cold --yes");
+    eventually(server, || {
         let copies = pair.copies();
         is_archived(server, "new")
             && send(server, object("GET", "expiring")).status == 404

@@ -28,7 +28,13 @@ pub(crate) fn add(findings: &mut Vec<Finding>, history: &History, is_quiet: bool
         if name == "backup" {
             findings.retain(|finding| !follows_from_unusable_backup(finding));
         }
-        let action = if kind == FindingKind::PlaceMissing {
+        let action = if kind == FindingKind::PlaceMissing && place.empty_location.is_some() {
+            format!(
+                "put the former address back, or copy the objects; only if they are lost for good, run `cairn admin \
+                 accept-place {}`",
+                quote(name)
+            )
+        } else if kind == FindingKind::PlaceMissing {
             format!(
                 "mount or restore the place; only if it is meant to be new, run `cairn admin accept-place {}`",
                 quote(name)
@@ -47,7 +53,30 @@ pub(crate) fn add(findings: &mut Vec<Finding>, history: &History, is_quiet: bool
         );
         let finding = FindingKind::Quiet.about_store(message);
         findings.push(finding.cure_with("if it is the real one, promote it", PROMOTE_COMMAND));
+    } else {
+        findings.extend(check_inherited(history));
     }
+}
+
+/// Warns of each usable tier in which inherited copies wait for their deletion.
+fn check_inherited(history: &History) -> impl Iterator<Item = Finding> {
+    history.waiting.iter().filter_map(|name| {
+        let place = history.places.get(name)?;
+        let tier = name.strip_prefix("tiers.")?;
+        (place.obstacle.is_none() && !history.has_to_itself(name)).then(|| {
+            let cause = format!(
+                "deleted objects that were archived before the last promotion stay in the cold tier {tier}, because \
+                 another copy of this store may need them"
+            );
+            FindingKind::TierKeepsSpace.about(name, cause).cure_with(
+                format!(
+                    "only if no other copy will ever use {} again, confirm that",
+                    place.location
+                ),
+                format!("cairn admin accept-place {}", quote(name)),
+            )
+        })
+    })
 }
 
 /// Returns the problem of a quiet store that has taken a client's write, if it holds back a backup or deliveries. A
@@ -152,6 +181,23 @@ mod tests {
                     "{finding:?}"
                 );
             }
+        }
+    }
+
+    #[test]
+    fn inherited_objects_are_a_warning_until_the_tier_is_confirmed_as_exclusive() {
+        for (exclusive_ms, count) in [(0, 1), (7, 0)] {
+            let place = PlaceRecord {
+                exclusive_ms,
+                ..PlaceRecord::default()
+            };
+            let history = History {
+                promoted_ms: 7,
+                places: [("tiers.cold".to_owned(), place)].into(),
+                waiting: ["tiers.cold".to_owned()].into(),
+                ..History::default()
+            };
+            assert_eq!(check_inherited(&history).count(), count);
         }
     }
 

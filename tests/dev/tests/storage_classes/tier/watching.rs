@@ -211,7 +211,10 @@ fn assert_copy_can_leave_the_tier(original: &Server, scratch: &Scratch) {
     });
     run(&copy, "storage-class unset GLACIER", 0);
     let planned = copy.admin(&["promote", "--dry-run"]).stdout;
-    assert!(planned.contains("uses the tier cold loses"), "{planned}");
+    assert!(
+        planned.contains("uses the tier cold becomes quiet"),
+        "{planned}"
+    );
 
     let url = format!("tiers.cold.url=s3://{BUCKET}/own");
     let refusal = copy.admin(&["config", "set", &url]).stderr;
