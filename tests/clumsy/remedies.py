@@ -100,6 +100,17 @@ def forget_former_places(owner: Owner) -> None:
         owner.machine.admin("backup", "forget", "--place", place["location"], "--yes")
 
 
+def delete_earlier_histories(owner: Owner) -> None:
+    for finding in owner.status().findings:
+        _, is_named, folder = finding["message"].partition("delete the folder ")
+        if finding["kind"] == "backup-holding" and is_named:
+            owner.shell.run(f"rm -rf {owner.backup}/{folder.rpartition('/')[2]}")
+
+
+def accept_tier(owner: Owner) -> None:
+    owner.must("accept-place", "tiers.cold", "--yes")
+
+
 def take_census(owner: Owner) -> None:
     owner.machine.admin("census", "--wait")
 
@@ -180,7 +191,8 @@ REMEDIES: dict[str, list[Callable[[Owner], None]]] = {
     "backup-damaged": [forget_damaged_points, forget_damaged_points],
     "backup-failing": [back_up],
     "backup-missing": [back_up],
-    "backup-holding": [forget_former_places],
+    "backup-holding": [forget_former_places, delete_earlier_histories],
+    "tier-keeps-space": [accept_tier],
 }
 
 

@@ -72,6 +72,23 @@ def run_a_clone(owner: Owner) -> None:
             play_with(owner, clone)
 
 
+@action(2, when=lambda owner: owner.tier and not owner.backup and not owner.mistakes)
+def promote_a_clone_with_the_tier(owner: Owner) -> None:
+    """The original is switched off meanwhile, so the clone cannot see that it is still in use."""
+    owner.provoked |= {"other-copy", "quiet"}
+    with owner.stopped():
+        clone = owner.clone("promoted")
+        with owner.discarding(clone):
+            clone.configuration.places = owner.machine.configuration.places
+            if clone.try_start() and clone.admin("promote").returncode == 0:
+                before = belongings(owner)
+                for key in clone.client.request("GET").keys():  # noqa: SIM118 - a response is no dictionary
+                    clone.client.request("DELETE", key)
+                time.sleep(WATCH_SECONDS)
+                if lost := before - belongings(owner):
+                    raise Violation("copy", f"a promoted clone has removed from the original's tier: {sorted(lost)}")
+
+
 @action(2, ["backup"], when=lambda owner: owner.backup and not owner.mistakes)
 def run_an_identical_clone(owner: Owner) -> None:
     """Only the mark at the backup's place shows this clone. Whichever of the two has started earlier notices."""

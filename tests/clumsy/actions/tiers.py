@@ -13,6 +13,14 @@ from owner import Owner, action
 from play import NOTICE_SECONDS, RECOVERY_SECONDS
 from violation import Violation, expect_refusal
 
+VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+LOCK = b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>%s</ObjectLockConfiguration>"
+RETENTION = b"<Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention></Rule>"
+EXPIRY = (
+    b"<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter></Filter><NoncurrentVersionExpiration>"
+    b"<NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration></Rule></LifecycleConfiguration>"
+)
+
 
 def has_working_tier(owner: Owner) -> bool:
     return bool(owner.tier) and not owner.mistakes and owner.status().is_healthy
@@ -85,6 +93,43 @@ def start_without_the_tier_and_remove_it(owner: Owner) -> None:
         owner.start()
         owner.must("storage-class", "set", "GLACIER", "--tier", "cold", "--yes")
         expect_content(owner, key, content)
+
+
+@action(2, when=has_working_tier)
+def mistype_the_url_of_the_tier(owner: Owner) -> None:
+    places = owner.machine.configuration.places
+    url = places["CAIRN_TIERS_COLD_URL"]
+    owner.provoked.add("place-missing")
+    with new_object(owner) as (key, content):
+        await_archiving(owner, key)
+        owner.machine.stop()
+        places["CAIRN_TIERS_COLD_URL"] = f"s3://{BUCKET}/mistyped"
+        owner.start()
+        fault = "the status does not name the former url of the tier"
+        owner.expect(lambda status: any(url in one["message"] for one in status.findings), "unnoticed", fault)
+        owner.machine.stop()
+        places["CAIRN_TIERS_COLD_URL"] = url
+        owner.start()
+        expect_content(owner, key, content)
+
+
+# With a backup, a deletion from the tier waits for the points.
+@action(2, when=lambda owner: not owner.backup and has_working_tier(owner))
+def lock_the_bucket_of_the_tier(owner: Owner) -> None:
+    def configure(setting: str, content: bytes) -> None:
+        assert owner.tier.client.request("PUT", content=content, subresource=setting).is_success
+
+    owner.shell.comment("the tier's operator turns on Object Lock, and has no lifecycle rule")
+    owner.tier.client.request("DELETE", subresource="lifecycle")
+    configure("versioning", VERSIONING)
+    configure("object-lock", LOCK % RETENTION)
+    with new_object(owner) as (key, _):
+        await_archiving(owner, key)
+    fault = "a lock keeps the space of a deleted object"
+    owner.expect(lambda status: status.reports({"tier-keeps-space"}), "unnoticed", fault, RECOVERY_SECONDS)
+    owner.shell.comment("the tier's operator ends the default retention, and adds a rule for noncurrent versions")
+    configure("object-lock", LOCK % b"")
+    configure("lifecycle", EXPIRY)
 
 
 @action(6, ["backup"], when=has_working_tier)
