@@ -26,7 +26,7 @@ use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_cluster_client::{Buckets, QueryError};
 use cairn_identity::IdentityService;
 use cairn_policy::Action;
-use cairn_policy::authorization::{BucketFacts, ObjectFacts};
+use cairn_policy::authorization::{BucketFacts, ObjectFacts, Request};
 use cairn_policy::context::Context;
 use cairn_runtime::Mutex;
 use cairn_types::name::{BucketName, ObjectKey};
@@ -70,6 +70,9 @@ pub trait Rules: Send + Sync {
 
     /// Returns the attributes of the object that was looked up, if they count for this action.
     fn object(&self, action: Action) -> Option<ObjectFacts<'_>>;
+
+    /// Describes why the KMS key of the object that was looked up, or else the bucket's default key, refuses a request.
+    fn key_obstacle(&self, request: &Request<'_>) -> Option<String>;
 }
 
 /// Editor and reader of the grants of a cluster. Each method checks the rights of its [`Caller`].

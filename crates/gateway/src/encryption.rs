@@ -17,10 +17,11 @@ use http::HeaderMap;
 use crate::Gateway;
 use crate::api_error::ApiError;
 use crate::authorize::BucketAccess;
+use crate::authorize::kms::{DECRYPT, key_arn};
 use crate::origin::{self, RequestOrigin};
 
 pub(crate) use chosen::ChosenEncryption;
-use key_access::{DECRYPT, authorize_key, key_arn};
+use key_access::authorize_key;
 
 impl Gateway {
     /// Rejects an SSE-C key that has crossed a network without TLS, unless a setting or the dialect accepts that.

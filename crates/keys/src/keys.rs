@@ -88,6 +88,38 @@ impl Keys {
         &self.default_kms_key
     }
 
+    /// Returns the name of the key with an id. The empty id stands for the key of requests that name none.
+    pub fn name_of<'a>(&'a self, id: &'a str) -> &'a str {
+        let id = if id.is_empty() {
+            self.default_kms_key()
+        } else {
+            id
+        };
+        key_name(id).unwrap_or(id)
+    }
+
+    /// Whether the configuration names the owners of a key.
+    pub fn is_reserved(&self, name: &str) -> bool {
+        self.key_owners.iter().any(|(key, _)| key == name)
+    }
+
+    /// Returns the accounts and standalone users for whom [`Self::admission`] is `Full`: their ids, `*` for everybody,
+    /// or `all who sign`.
+    pub fn owners(&self, name: &str) -> Vec<&str> {
+        if self.is_reserved(name) {
+            let pairs = self.key_owners.iter().filter(|(key, _)| key == name);
+            return pairs.map(|(_, owner)| owner.as_str()).collect();
+        }
+        let admits = |owner| self.admission(name, owner) == KeyAdmission::Full;
+        if admits(None) {
+            vec!["*"]
+        } else if admits(Some("any other owner")) {
+            vec!["all who sign"]
+        } else {
+            vec![DEFAULT_ACCOUNT]
+        }
+    }
+
     /// Whether any key is reserved for this account or standalone user by name.
     pub fn has_owner(&self, owner: &str) -> bool {
         self.key_owners.iter().any(|(_, named)| named == owner)
@@ -98,8 +130,8 @@ impl Keys {
     /// A key without owners belongs to the default account. Two are open even so: the built-in key to everybody, and
     /// the key for requests that name none to all who sign.
     pub fn admission(&self, name: &str, owner: Option<&str>) -> KeyAdmission {
-        let mut pairs = self.key_owners.iter().filter(|(key, _)| key == name);
-        if pairs.clone().next().is_some() {
+        if self.is_reserved(name) {
+            let mut pairs = self.key_owners.iter().filter(|(key, _)| key == name);
             let is_named = pairs.any(|(_, named)| named == "*" || Some(named.as_str()) == owner);
             return if is_named {
                 KeyAdmission::Full

@@ -146,6 +146,9 @@ pub struct OtherAccess {
     pub can: Vec<Right>,
     /// Whether only some requests are allowed, such as those from certain addresses.
     pub is_conditional: bool,
+    /// Reason why a KMS key refuses ordinary requests, which makes the access conditional.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<String>,
     /// Rule that gives the access.
     pub source: AccessSource,
     /// Shell command that ends the access, if there is one.

@@ -41,6 +41,14 @@ enum Circumstances {
     Best,
 }
 
+/// Cause of a refusal.
+#[derive(PartialEq, Eq)]
+enum Denial {
+    Rule(DenyReason),
+    /// Result of [`Rules::key_obstacle`].
+    KmsKey(String),
+}
+
 /// Sender, and the location in a bucket that is examined.
 #[derive(Clone, Copy)]
 pub(super) struct Probe<'a> {
@@ -60,6 +68,8 @@ pub(super) struct Opening {
     pub(super) right: Right,
     pub(super) reason: AllowReason,
     pub(super) is_conditional: bool,
+    /// Reason why a KMS key refuses an ordinary request.
+    pub(super) obstacle: Option<String>,
 }
 
 impl UsualConditions {
@@ -114,7 +124,7 @@ impl Probe<'_> {
     pub(super) fn openings(&self, key: &ObjectKey) -> Vec<Opening> {
         let mut openings: Vec<Opening> = Vec::new();
         for (right, action) in ACTIONS {
-            let mut best = self.evaluate(action, key, Circumstances::Best, allowing_rules);
+            let mut best = self.allowing(action, key, Circumstances::Best);
             if best.is_empty() {
                 continue;
             }
@@ -123,10 +133,10 @@ impl Probe<'_> {
                     identity: None,
                     ..*self
                 };
-                let public = anybody.evaluate(action, key, Circumstances::Best, allowing_rules);
+                let public = anybody.allowing(action, key, Circumstances::Best);
                 best.retain(|reason| !public.contains(reason));
             }
-            let usual = self.evaluate(action, key, Circumstances::Usual, allowing_rules);
+            let usual = self.allowing(action, key, Circumstances::Usual);
             for reason in best {
                 if !openings
                     .iter()
@@ -137,6 +147,7 @@ impl Probe<'_> {
                         right,
                         reason,
                         is_conditional,
+                        obstacle: self.key_obstacle(action, key, Circumstances::Usual),
                     });
                 }
             }
@@ -196,18 +207,26 @@ impl Probe<'_> {
             .iter()
             .filter(|right| denial(right).as_ref() == Some(&reason));
         let verbs = denied.map(Right::to_string).collect::<Vec<_>>().join(", ");
-        let cause = match &reason {
-            DenyReason::NotGranted | DenyReason::NotGrantedByOwnAccount => {
+        let path = format!("{}/{}", self.bucket, key.as_str());
+        let is_certain = self.denial(first, key, Circumstances::Best).is_some();
+        let cause = match reason {
+            Denial::KmsKey(cause) if !is_certain => {
+                return Some(format!(
+                    "cannot {verbs} {path} with the bucket's default encryption: {cause}"
+                ));
+            }
+            Denial::KmsKey(cause) => cause,
+            Denial::Rule(DenyReason::NotGranted | DenyReason::NotGrantedByOwnAccount) => {
                 "across accounts, both the bucket's account and the person's must allow it"
                     .to_owned()
             }
-            reason if reason.is_explicit() => format!("denied by {reason}"),
-            reason => reason.to_string(),
+            Denial::Rule(reason) if reason.is_explicit() => format!("denied by {reason}"),
+            Denial::Rule(reason) => reason.to_string(),
         };
-        let path = format!("{}/{}", self.bucket, key.as_str());
-        Some(match self.denial(first, key, Circumstances::Best) {
-            Some(_) => format!("cannot {verbs} {path}: {cause}"),
-            None => format!("can {verbs} {path} only under conditions, and is otherwise {cause}"),
+        Some(if is_certain {
+            format!("cannot {verbs} {path}: {cause}")
+        } else {
+            format!("can {verbs} {path} only under conditions, and is otherwise {cause}")
         })
     }
 
@@ -216,12 +235,44 @@ impl Probe<'_> {
         right: Right,
         key: &ObjectKey,
         circumstances: Circumstances,
-    ) -> Option<DenyReason> {
+    ) -> Option<Denial> {
         let (_, action) = ACTIONS.into_iter().find(|(of, _)| *of == right)?;
         match self.evaluate(action, key, circumstances, decide) {
-            Decision::Allow(_) => None,
-            Decision::Deny(reason) => Some(reason),
+            Decision::Allow(_) => self
+                .key_obstacle(action, key, circumstances)
+                .map(Denial::KmsKey),
+            Decision::Deny(reason) => Some(Denial::Rule(reason)),
         }
+    }
+
+    /// Returns the rules that let a request in; none if a KMS key refuses it.
+    fn allowing(
+        &self,
+        action: Action,
+        key: &ObjectKey,
+        circumstances: Circumstances,
+    ) -> Vec<AllowReason> {
+        let rules = self.evaluate(action, key, circumstances, allowing_rules);
+        if rules.is_empty() || self.key_obstacle(action, key, circumstances).is_some() {
+            return Vec::new();
+        }
+        rules
+    }
+
+    /// At best, only the key of a stored object counts: a write can choose another encryption than the bucket's default,
+    /// and a folder can have objects that are older than the default.
+    fn key_obstacle(
+        &self,
+        action: Action,
+        key: &ObjectKey,
+        circumstances: Circumstances,
+    ) -> Option<String> {
+        if circumstances == Circumstances::Best && self.rules.object(action).is_none() {
+            return None;
+        }
+        self.evaluate(action, key, circumstances, |request| {
+            self.rules.key_obstacle(request)
+        })
     }
 
     /// Returns the key that stands for all of a folder that lies in the examined location.

@@ -296,11 +296,9 @@ impl Survey<'_> {
                 (sees_bucket && other.source == AccessSource::Owner)
                     || (is_known && matches!(other.source, AccessSource::BucketPolicy { .. }))
             });
-            for obstacle in shown
-                .grants
-                .iter_mut()
-                .filter_map(|grant| grant.obstacle.as_mut())
-            {
+            let of_grants = shown.grants.iter_mut().map(|grant| &mut grant.obstacle);
+            let of_others = shown.others.iter_mut().map(|other| &mut other.obstacle);
+            for obstacle in of_grants.chain(of_others).flatten() {
                 HIDDEN_OBSTACLE.clone_into(obstacle);
             }
             let has_more =
@@ -369,7 +367,7 @@ impl Survey<'_> {
         holder: Option<Holder<'_>>,
         access: &mut Access,
     ) {
-        let mut by_source: BTreeMap<(AccessSource, bool), Reach> = BTreeMap::new();
+        let mut by_source: BTreeMap<(AccessSource, bool, Option<String>), Reach> = BTreeMap::new();
         for key in probe.keys() {
             if !self.has_time().await {
                 access.is_incomplete = true;
@@ -380,7 +378,7 @@ impl Survey<'_> {
                     AccessSource::of(&opening.reason, holder, self.directory, &site.shared)
                 {
                     let reach = by_source
-                        .entry((source, opening.is_conditional))
+                        .entry((source, opening.is_conditional, opening.obstacle.clone()))
                         .or_default();
                     reach
                         .entry(key.as_str().to_owned())
@@ -392,7 +390,7 @@ impl Survey<'_> {
         let policy = probe.rules.bucket().policy;
         let is_whole_policy = site.shared.statement_count() == 1
             && policy.is_some_and(|policy| policy.principals().count() == 1);
-        for ((source, is_conditional), reach) in by_source {
+        for ((source, is_conditional, obstacle), reach) in by_source {
             let may_delete_policy = match source {
                 AccessSource::BucketPolicy { .. } => is_whole_policy,
                 _ => !holder.is_some_and(|holder| source.comes_with_grants(holder)),
@@ -409,6 +407,7 @@ impl Survey<'_> {
                     paths,
                     can,
                     is_conditional,
+                    obstacle: obstacle.clone(),
                     source: source.clone(),
                     removal: None,
                     removal_lifts_denial,

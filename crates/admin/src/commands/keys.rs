@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
-use cairn_keys::KeyError;
+use cairn_keys::{KeyError, Keys};
 use cairn_runtime::threads;
 use cairn_types::encryption::{ClusterKey, KeyVersion};
 use cairn_types::key_names::{DEFAULT_KEY, IDENTITY_KEY, key_name};
@@ -88,11 +88,14 @@ pub struct Key {
     pub created_ms: u64,
     /// Time of the last rotation in milliseconds since 1970; `None` before the first one.
     pub rotated_ms: Option<u64>,
+    /// Result of [`Keys::owners`]; empty for a key that no request can name.
+    #[serde(default)]
+    pub open_to: Vec<String>,
 }
 
 pub(crate) async fn list(admin: &Admin) -> Result<Vec<Key>, ChangeError> {
     let keys = admin.keys.cluster_keys().list().await?;
-    Ok(keys.iter().map(Key::from).collect())
+    Ok(keys.iter().map(|key| Key::new(key, &admin.keys)).collect())
 }
 
 pub(crate) async fn change(admin: &Admin, request: KeyChange) -> Result<Key, ChangeError> {
@@ -119,7 +122,7 @@ pub(crate) async fn change(admin: &Admin, request: KeyChange) -> Result<Key, Cha
         KeyAction::Enable => keys.set_enabled(name, true).await?,
     };
     tracing::info!(key = name, ?action, "changed a cluster key");
-    Ok(Key::from(&key))
+    Ok(Key::new(&key, &admin.keys))
 }
 
 pub(crate) async fn save_master(
@@ -156,8 +159,9 @@ fn check_rotation(name: &str, keys: &[ClusterKey]) -> Result<(), ChangeError> {
     }
 }
 
-impl From<&ClusterKey> for Key {
-    fn from(key: &ClusterKey) -> Self {
+impl Key {
+    fn new(key: &ClusterKey, keys: &Keys) -> Self {
+        let owners = (key.name != IDENTITY_KEY).then(|| keys.owners(&key.name));
         let created = |version: &KeyVersion| version.created.as_millis();
         let mut times = key.versions.iter().map(created);
         Self {
@@ -166,6 +170,7 @@ impl From<&ClusterKey> for Key {
             version: key.versions.len(),
             created_ms: times.next().unwrap_or_default(),
             rotated_ms: times.next_back(),
+            open_to: owners.into_iter().flatten().map(str::to_owned).collect(),
         }
     }
 }

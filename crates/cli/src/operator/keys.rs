@@ -216,6 +216,7 @@ pub(crate) fn keys_table(keys: &[Key]) -> String {
         .column("VERSION", |key| key.version)
         .column("CREATED", |key| Time(key.created_ms))
         .optional("ROTATED", |key| key.rotated_ms.map(Time))
+        .column("OPEN TO", |key| key.open_to.join(", "))
         .finish()
 }
 

@@ -42,6 +42,7 @@ use http::HeaderMap;
 use super::action::{BYPASS_GOVERNANCE, compares_etag, header_actions, versioned_action};
 use super::context::tag_conditions;
 use super::denial::denied;
+use super::kms::KeyUse;
 use super::permission_check::{ObjectAttributes, PermissionCheck};
 
 use super::{Authorizer, RequestCaller};
@@ -49,7 +50,6 @@ use crate::acl::RequestedSettings;
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::rules::BucketRules;
 use effective::Write;
-pub(crate) use key_use::KeyUse;
 
 /// Maximum number of times that one metadata call is retried after the bucket's settings have changed.
 const SETTINGS_RETRIES_MAX: usize = 8;

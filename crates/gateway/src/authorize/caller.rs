@@ -8,14 +8,11 @@ use std::sync::{Arc, LazyLock};
 use cairn_identity::Signer;
 use cairn_import::ReadOfCopy;
 use cairn_policy::acl::CannedAcl;
-use cairn_policy::authorization::{
-    Decision, Request as IamRequest, StepBudget, decide_action_for_object, decide_within,
-    disclose_action,
-};
+use cairn_policy::authorization::{Decision, Request as IamRequest, StepBudget, decide_within};
 use cairn_policy::context::Context;
 use cairn_policy::policy::Policy;
 use cairn_policy::requester::Requester;
-use cairn_policy::{Action, CanonicalId, Identity, Resource, Subject};
+use cairn_policy::{Action, CanonicalId, Identity, Resource};
 use cairn_runtime::slots::Claimant;
 use cairn_runtime::{Mutex, timer_now};
 use cairn_s3::auth::Verified;
@@ -30,7 +27,7 @@ use http::request::Parts;
 use tokio::time::Instant;
 
 use super::context::{self, RequestEnvironment};
-use super::denial::{access_denied, denied};
+use super::denial::denied;
 use crate::api_error::ApiError;
 use crate::local_call::ReplicationCredential;
 use crate::pipeline::HOST_ID;
@@ -284,17 +281,6 @@ impl RequestCaller {
         &self.region
     }
 
-    /// Returns the id of a standalone user, or else the number of the caller's account; `None` for an anonymous
-    /// caller.
-    pub(crate) fn owner_name(&self) -> Option<&str> {
-        self.identity
-            .as_deref()
-            .map(|identity| match identity.subject() {
-                Subject::Standalone { id, .. } => id.as_str(),
-                _ => identity.account().as_str(),
-            })
-    }
-
     /// Whether the request goes on after a denial, to decide about its other entries.
     pub(super) const fn is_bulk_request(&self) -> bool {
         matches!(self.request, Some((_, Operation::DeleteObjects)))
@@ -364,43 +350,6 @@ impl RequestCaller {
             object: None,
             context: &self.conditions(None, &Context::new()),
         })
-    }
-
-    /// Authorizes an action on a KMS key. Without `needs_grant`, only an explicit denial counts. `further` has
-    /// the encryption context, and `object_access` is the request for which the key is used.
-    ///
-    /// # Errors
-    /// `AccessDenied`.
-    pub(crate) fn authorize_kms(
-        &self,
-        action: Action,
-        key_arn: &str,
-        needs_grant: bool,
-        mut further: Context,
-        object_access: Option<&IamRequest<'_>>,
-    ) -> Result<(), ApiError> {
-        let Some(identity) = &self.current_identity() else {
-            return Ok(());
-        };
-        further.add_text("kms:CallerAccount", identity.account().as_str());
-        further.add_text(
-            "kms:ViaService",
-            &format!("s3.{}.amazonaws.com", self.region),
-        );
-        let context = self.conditions(None, &further);
-        let decision = decide_action_for_object(identity, action, key_arn, &context, object_access);
-        tracing::debug!(%action, %decision, "authorization decided");
-        match decision {
-            Decision::Deny(reason) if needs_grant || reason.is_final() => {
-                let denied_by = disclose_action(identity, &context, &reason);
-                Err(access_denied(
-                    identity,
-                    &reason.message(identity, action, key_arn),
-                    denied_by,
-                ))
-            }
-            Decision::Allow(_) | Decision::Deny(_) => Ok(()),
-        }
     }
 
     /// Whether a policy of the caller or the policy of a bucket has a condition or a variable.

@@ -12,10 +12,11 @@ use cairn_types::encryption::{Encryption, EncryptionMode};
 use cairn_types::storage_class::StorageClass;
 use http::HeaderMap;
 
-use super::key_access::{GENERATE_DATA_KEY, authorize_key};
+use super::key_access::authorize_key;
 use super::{can_share_key, key_failure, wrapping_key};
 use crate::Gateway;
 use crate::api_error::{ApiError, UnavailableReason};
+use crate::authorize::kms::GENERATE_DATA_KEY;
 use crate::authorize::{BucketAccess, RequestCaller};
 
 /// Encryption of an object or an upload that is not committed yet.

@@ -1,6 +1,8 @@
 //! `GetBucketEncryption`, `PutBucketEncryption` and `DeleteBucketEncryption`.
 
+use cairn_keys::KeyAdmission;
 use cairn_s3::code::Code;
+use cairn_s3::error::S3Error;
 use cairn_s3::output::setting;
 use cairn_s3::xml::encryption::{parse_encryption, write_encryption};
 use cairn_types::encryption::EncryptionMode;
@@ -9,6 +11,8 @@ use cairn_types::settings::DocumentKind;
 use http::HeaderValue;
 
 use super::{OperationContext, OperationResult, bucket_settings, with_index};
+use crate::api_error::ApiError;
+use crate::authorize::kms::opening_advice;
 use crate::request_body::RequestBody;
 
 const KIND: DocumentKind = DocumentKind::Encryption;
@@ -48,7 +52,27 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
         let keys = &context.gateway.keys;
         keys.generate(EncryptionMode::S3, None).await?;
     }
+    if let Some(EncryptionMode::Kms(kms)) = &configuration.default {
+        check_owner_may_use(context, &kms.key_id)?;
+    }
     bucket_settings::put_document(context, KIND, write_encryption(&configuration)).await
+}
+
+/// Rejects a default key under which the bucket's owner could not write. Keys are reserved by name, so the key need not
+/// exist yet, and the response does not reveal whether it does.
+fn check_owner_may_use(context: OperationContext<'_>, key_id: &str) -> Result<(), ApiError> {
+    let gateway = context.gateway;
+    let rules = context.bucket_access()?.rules();
+    let owner = rules.owner.as_str();
+    let name = gateway.keys.name_of(key_id);
+    if rules.owner == *gateway.identities.root_id()
+        || gateway.keys.admission(name, Some(owner)) == KeyAdmission::Full
+    {
+        return Ok(());
+    }
+    let advice = opening_advice(&gateway.keys, name, owner);
+    let message = format!("The KMS key {name} is not open to the bucket's owner: {advice}.");
+    Err(S3Error::with_message(Code::InvalidArgument, message).into())
 }
 
 /// Removes the configuration, so that the cluster's default applies again.

@@ -77,7 +77,7 @@ impl Decider {
         let keys =
             conditions::complete(question.context, action, identity.is_some(), &self.s3, now)?;
         let context = conditions::parse(&keys)?;
-        let (decision, resource) = if is_of_s3(action) {
+        let (decision, key_obstacle, resource) = if is_of_s3(action) {
             self.decide_s3(identity, action, resource, &context).await?
         } else {
             let sender = identity
@@ -87,6 +87,7 @@ impl Decider {
                 .ok_or_else(|| ChangeError::refused(format!("{action} needs a signed request")))?;
             (
                 decide_iam(&directory, sender, action, resource, &context)?,
+                None,
                 resource.to_owned(),
             )
         };
@@ -102,9 +103,12 @@ impl Decider {
             context: keys,
             ..Explanation::default()
         };
-        Ok(match caller.rejection {
-            Some(reason) => Explanation {
-                layer: "credentials".to_owned(),
+        let rejection = caller
+            .rejection
+            .map(|reason| ("credentials", reason.to_string()));
+        Ok(match rejection.or(key_obstacle.map(|reason| ("kms-key", reason))) {
+            Some((layer, reason)) => Explanation {
+                layer: layer.to_owned(),
                 reason: format!("denied: {reason}"),
                 ..request
             },
@@ -147,14 +151,14 @@ impl Decider {
             .map_err(|error| ChangeError::Unavailable(error.s3_error.to_string()))
     }
 
-    /// Returns the decision, and the ARN of the resource.
+    /// Returns the decision, any obstacle of a KMS key, and the ARN of the resource.
     async fn decide_s3(
         &self,
         identity: Option<&Identity>,
         action: Action,
         typed: &str,
         context: &Context,
-    ) -> Result<(Decision, String), ChangeError> {
+    ) -> Result<(Decision, Option<String>, String), ChangeError> {
         let path = ["arn:aws:s3:::", "s3://"]
             .iter()
             .find_map(|prefix| typed.strip_prefix(prefix))
@@ -179,24 +183,23 @@ impl Decider {
                  and * for s3:ListAllMyBuckets"
             )));
         }
-        let buckets = Buckets::new(self.meta.clone());
         let decided = cairn_gateway::explain(
-            &buckets,
             &self.identities,
+            &self.s3.region,
             identity,
             action,
             resource,
             context,
         )
         .await;
-        let decision = decided.map_err(|error| match error.s3_error.code() {
+        let (decision, key_obstacle) = decided.map_err(|error| match error.s3_error.code() {
             Code::NoSuchBucket => ChangeError::NoSuch(format!("bucket {name} does not exist")),
             code if code.status().is_client_error() => ChangeError::refused(error.s3_error),
             _ => {
                 ChangeError::Unavailable(error.cause.unwrap_or_else(|| error.s3_error.to_string()))
             }
         })?;
-        Ok((decision, resource.to_string()))
+        Ok((decision, key_obstacle, resource.to_string()))
     }
 }
 

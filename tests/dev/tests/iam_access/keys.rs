@@ -153,6 +153,18 @@ fn grant_of_a_bucket_opens_a_key_only_to_its_owners() {
             account.root.send(write.clone()).ok();
             ben.send(get("/ben/key")).ok();
             ben.send(write).assert_error(403, "AccessDenied");
+            ben.send(default_kms_key("/ben", "pay"))
+                .assert_error(400, "InvalidArgument");
+        }
+        account.root.send(default_kms_key("/bucket", "pay")).ok();
+        let output = |arguments: &[&str]| account.server.admin(arguments).stdout;
+        let is_refused = expected[0] == 403;
+        for text in [
+            output(&["explain", "ben", "s3:GetObject", "bucket/key"]),
+            output(&["explain", "ben", "s3:PutObject", "bucket/new"]),
+            output(&["grant", "ben", "bucket", "--write"]),
+        ] {
+            assert_eq!(text.contains("add pay=ben"), is_refused, "{owners}: {text}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Decisions about reading in the former or in the present location of some files.
 
 use cairn_admin_api::ChangeError;
-use cairn_policy::authorization::{BucketFacts, ObjectFacts};
+use cairn_policy::authorization::{BucketFacts, ObjectFacts, Request};
 use cairn_policy::policy::{Bound, Policy};
 use cairn_policy::{Action, CanonicalId, Identity};
 use cairn_types::name::{BucketName, ObjectKey};
@@ -130,5 +130,9 @@ impl Rules for BoundedRules {
 
     fn object(&self, action: Action) -> Option<ObjectFacts<'_>> {
         self.exact.object(action)
+    }
+
+    fn key_obstacle(&self, request: &Request<'_>) -> Option<String> {
+        self.exact.key_obstacle(request)
     }
 }

@@ -31,7 +31,15 @@ pub(super) fn listing(access: &Access) -> String {
     } else {
         table(&rows)
     }];
-    let obstacles: Vec<String> = access.grants.iter().filter_map(obstacle).collect();
+    let mut obstacles: Vec<String> = access.grants.iter().filter_map(obstacle).collect();
+    obstacles.extend(access.others.iter().filter_map(|other| {
+        let OtherAccess { who, bucket, .. } = other;
+        let obstacle = other.obstacle.as_ref()?;
+        Some(printable::line(&format!(
+            "For {who} in {bucket}: {obstacle}"
+        )))
+    }));
+    obstacles.dedup();
     parts.push(obstacles.join("\n"));
     let has_many = access.grants.len() > REVOCATIONS_MAX;
     let skipped = if has_many { access.grants.len() } else { 0 };

@@ -1,8 +1,6 @@
 //! Access to an object on whose behalf a request uses a KMS key.
 
-use cairn_policy::Action;
-use cairn_policy::authorization::Request as IamRequest;
-use cairn_policy::context::Context;
+use cairn_policy::authorization::{Request as IamRequest, disclose_action};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::operations::Operation;
@@ -11,26 +9,8 @@ use cairn_types::object::ObjectVersion;
 use super::BucketAccess;
 use crate::api_error::ApiError;
 use crate::authorize::PermissionCheck;
-
-/// Use of a KMS key, with the arguments of `RequestCaller::authorize_kms`.
-#[derive(Clone)]
-pub(crate) struct KeyUse {
-    pub(crate) action: Action,
-    pub(crate) key_arn: String,
-    pub(crate) needs_grant: bool,
-    pub(crate) conditions: Context,
-    /// Whether the caller must own the bucket or the object.
-    pub(crate) needs_ownership: bool,
-}
-
-impl KeyUse {
-    /// Returns the error for a key that belongs to others.
-    pub(crate) fn refusal() -> ApiError {
-        let message =
-            "The KMS key is not open to this caller. See the setting encryption.key_owners.";
-        S3Error::with_message(Code::AccessDenied, message).into()
-    }
-}
+use crate::authorize::denial::access_denied;
+use crate::authorize::kms::{KeyDenial, KeyUse};
 
 impl BucketAccess {
     /// Authorizes the use of a key on behalf of the decision that has allowed the access to `source`, or without one
@@ -69,26 +49,25 @@ impl BucketAccess {
         access: Option<&PermissionCheck>,
     ) -> Result<(), ApiError> {
         let entry = self.entry();
+        let identity = self.caller.current_identity();
+        let identity = identity.as_deref();
+        let context = self.caller.conditions(None, &key_use.conditions);
         let decide = |request: Option<&IamRequest<'_>>| {
-            let object = request.and_then(|request| request.object);
-            let is_owner = self.caller.identity().is_some_and(|identity| {
-                identity.id.as_str() == entry.owner
-                    || object.is_some_and(|object| *object.owner == identity.id)
-            });
-            if key_use.needs_ownership && !is_owner {
-                return Err(KeyUse::refusal());
-            }
-            self.caller.authorize_kms(
-                key_use.action,
-                &key_use.key_arn,
-                key_use.needs_grant,
-                key_use.conditions.clone(),
-                request,
-            )
+            key_use.decide(identity, &entry.owner, &context, request)
         };
-        match access {
+        let decided = match access {
             Some(check) => self.with_request(check, |request, _| decide(Some(request))),
             None => decide(None),
-        }
+        };
+        decided.map_err(|denial| {
+            if let (KeyDenial::Policy(reason), Some(identity)) = (denial, identity) {
+                let message = reason.message(identity, key_use.action, &key_use.key_arn);
+                let denied_by = disclose_action(identity, &context, &reason);
+                return access_denied(identity, &message, denied_by);
+            }
+            let message =
+                "The KMS key is not open to this caller. See the setting encryption.key_owners.";
+            S3Error::with_message(Code::AccessDenied, message).into()
+        })
     }
 }

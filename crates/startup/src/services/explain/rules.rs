@@ -6,7 +6,7 @@ use cairn_admin_api::ChangeError;
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_gateway::StoredRules;
 use cairn_policy::Action;
-use cairn_policy::authorization::{BucketFacts, ObjectFacts};
+use cairn_policy::authorization::{BucketFacts, ObjectFacts, Request};
 use cairn_policy::context::Context;
 use cairn_types::name::ObjectKey;
 use futures::future::BoxFuture;
@@ -22,8 +22,8 @@ impl RuleSource for Decider {
         key: Option<&'a ObjectKey>,
     ) -> BoxFuture<'a, Result<Box<dyn Rules>, ChangeError>> {
         Box::pin(async move {
-            let buckets = self.identities.buckets();
-            let loaded = StoredRules::load(&buckets, &self.identities, bucket, key).await;
+            let loaded =
+                StoredRules::load(&self.identities, &self.s3.region, bucket, key, None).await;
             let rules = loaded.map_err(|error| {
                 ChangeError::Unavailable(error.cause.unwrap_or_else(|| error.s3_error.to_string()))
             })?;
@@ -51,5 +51,9 @@ impl Rules for GatewayRules {
 
     fn object(&self, action: Action) -> Option<ObjectFacts<'_>> {
         self.0.object(action)
+    }
+
+    fn key_obstacle(&self, request: &Request<'_>) -> Option<String> {
+        self.0.key_obstacle(request)
     }
 }
