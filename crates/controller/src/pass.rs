@@ -112,8 +112,10 @@ impl Pass<'_> {
             let result = self.apply_bucket(&mut plan, inventory, resource).await;
             let mut status = resource.status.clone();
             status.bucket_name = plan.has_bucket(resource).then(|| resource.bucket_name());
+            let result = result.map_err(|problem| plan.mention_pause(resource, problem));
             self.report(resource, status, result.err()).await;
         }
+        self.pause_expiries(&plan).await;
         let turns = accesses.len().div_ceil(SECRET_CHECKS) as u64;
         for (resource, position) in accesses.iter().zip(self.number..) {
             if is_served(options, resource) {

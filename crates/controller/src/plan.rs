@@ -7,7 +7,7 @@ mod secret;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_access_admin::buckets::ROOT_NAME;
 use cairn_access_admin::grants::Level;
@@ -37,6 +37,8 @@ pub(crate) struct Plan<'a> {
     principals: BTreeMap<&'a str, &'a HeldPrincipal>,
     /// Namespaces of the buckets that exist, by the name of the bucket.
     owners: BTreeMap<String, String>,
+    /// Names of the buckets whose present resources Cairn has accepted in this pass.
+    applied: BTreeSet<String>,
     /// Use of the limits, for each namespace that has a `Bucket` or something in Cairn.
     usage: BTreeMap<String, Usage>,
 }
@@ -84,6 +86,7 @@ impl<'a> Plan<'a> {
             accesses: BTreeMap::new(),
             principals: principals.map(|held| (held.name.as_str(), held)).collect(),
             owners: BTreeMap::new(),
+            applied: BTreeSet::new(),
             usage: BTreeMap::new(),
         };
         for resource in buckets {

@@ -52,6 +52,18 @@ impl Pass<'_> {
         plan.check_withheld(resource)
     }
 
+    /// Ends the expiry of the buckets to which `apply_bucket` has applied no resource.
+    pub(super) async fn pause_expiries(&mut self, plan: &Plan<'_>) {
+        for change in plan.expiry_pauses() {
+            let reason = match self.store.apply(&self.names.manager, change).await {
+                Ok(_) => continue,
+                Err(StoreError::Unavailable(reason)) => reason,
+                Err(StoreError::Refused(problem)) => problem.message,
+            };
+            self.fail(format!("pause an expiry: {reason}"));
+        }
+    }
+
     /// Creates the owner of a namespace, which bears its limits and its suspension, or updates its limits.
     pub(super) async fn apply_owner(
         &mut self,

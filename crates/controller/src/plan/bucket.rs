@@ -5,7 +5,7 @@ use cairn_policy::CannedPolicy;
 use cairn_provisioning::declaration::bucket::{
     BucketSpec, CorsRule, ExpiryRule, LockSpec, PolicySpec, RetentionSpec, VersioningSpec,
 };
-use cairn_provisioning::managed::Owner;
+use cairn_provisioning::managed::{Change, HeldBucket, Owner};
 
 use super::Plan;
 use crate::resource::Resource;
@@ -33,27 +33,16 @@ impl Plan<'_> {
         Owner { id, quota }
     }
 
-    /// Returns the bucket that a resource requires, without what `check_withheld` reports. While a namespace is suspended,
-    /// its buckets have no expiry, because the team can neither correct a rule nor save the objects.
+    /// Returns the bucket that a resource requires, without what `check_withheld` reports.
     pub(crate) fn bucket(&self, resource: &Resource<Bucket>) -> Result<BucketSpec, Problem> {
         let namespace = &resource.metadata.namespace;
-        if !self.has_bucket(resource) {
-            self.check_active(namespace)?;
-            self.check_lock(resource)?;
-        } else if self.check_active(namespace).is_err() {
-            return Ok(BucketSpec {
-                name: resource.bucket_name(),
-                owner: Some(self.names.owner(namespace)),
-                expiry: Some(Vec::new()),
-                ..BucketSpec::default()
-            });
-        }
+        self.check_active(namespace)?;
+        self.check_lock(resource)?;
         let spec = resource.spec.as_ref().map_err(Problem::clone)?;
         resource
             .check_name()
             .map_err(|reason| Problem::new(Reason::InvalidSpec, reason))?;
         self.admit_bucket(resource)?;
-        let may_lock = self.check_lock(resource).is_ok();
         let policy = if self.is_public(resource) {
             CannedPolicy::Download
         } else {
@@ -69,7 +58,7 @@ impl Plan<'_> {
                     VersioningSpec::Off
                 }
             }),
-            lock: spec.lock.as_ref().filter(|_| may_lock).map(lock),
+            lock: spec.lock.as_ref().map(lock),
             policy: Some(PolicySpec::Canned(policy)),
             cors: Some(spec.cors.iter().map(cors_rule).collect()),
             expiry: Some(spec.expiry.iter().map(expiry_rule).collect()),
@@ -84,8 +73,6 @@ impl Plan<'_> {
 
     /// Fails if the bucket lacks a part of its resource that the administrator does not allow.
     pub(crate) fn check_withheld(&self, resource: &Resource<Bucket>) -> Result<(), Problem> {
-        self.check_active(&resource.metadata.namespace)?;
-        self.check_lock(resource)?;
         if resource.requests_public() && !self.is_public(resource) {
             return Err(Problem::new(
                 Reason::PublicAccessNotAllowed,
@@ -95,16 +82,55 @@ impl Plan<'_> {
         Ok(())
     }
 
-    /// Counts a bucket against its namespace's limit. Only one that `exists` for certain can be granted.
-    pub(crate) fn record_bucket(&mut self, resource: &Resource<Bucket>, exists: bool) {
+    /// Counts a bucket against its namespace's limit. Only one that `is_applied` for certain can be granted.
+    pub(crate) fn record_bucket(&mut self, resource: &Resource<Bucket>, is_applied: bool) {
         let name = resource.bucket_name();
         let namespace = &resource.metadata.namespace;
+        if is_applied {
+            self.applied.insert(name.clone());
+        }
         if !self.owners.contains_key(&name) {
             self.usage_mut(namespace).buckets += 1;
-            if exists {
+            if is_applied {
                 self.owners.insert(name, namespace.clone());
             }
         }
+    }
+
+    /// Returns the changes that end the expiry of each bucket to which this pass has applied no resource, for whatever
+    /// reason. The team may have changed the rules since, or may be unable to save its objects.
+    pub(crate) fn expiry_pauses(&self) -> Vec<Change> {
+        let is_paused = |held: &&HeldBucket| held.has_expiry && !self.applied.contains(&held.name);
+        let pause = |held: &HeldBucket| {
+            Change::Bucket(Box::new(BucketSpec {
+                name: held.name.clone(),
+                owner: Some(held.owner.clone()),
+                expiry: Some(Vec::new()),
+                ..BucketSpec::default()
+            }))
+        };
+        let buckets = self.inventory.buckets.iter();
+        buckets.filter(is_paused).map(pause).collect()
+    }
+
+    /// Adds a pause of the expiry to the problem of a resource that has a bucket, and may have rules for it.
+    pub(crate) fn mention_pause(
+        &self,
+        resource: &Resource<Bucket>,
+        mut problem: Problem,
+    ) -> Problem {
+        let has_no_rules = resource
+            .spec
+            .as_ref()
+            .is_ok_and(|spec| spec.expiry.is_empty());
+        let is_paused =
+            self.has_bucket(resource) && !self.applied.contains(&resource.bucket_name());
+        if is_paused && !has_no_rules && problem.reason != Reason::StoreUnavailable {
+            problem
+                .message
+                .push_str("; meanwhile, no object of the bucket expires");
+        }
+        problem
     }
 
     /// Whether the bucket of a resource exists, and is this resource's.

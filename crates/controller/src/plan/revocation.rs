@@ -58,21 +58,17 @@ impl Plan<'_> {
         buckets
     }
 
-    /// Ends a bucket's public access. Off the list, its expiry ends too, because the team can neither correct a rule nor
-    /// save the objects.
+    /// Ends a bucket's public access.
     fn close(&self, held: &HeldBucket) -> Option<Change> {
         let namespace = self.names.namespace(&held.owner)?;
         let holder = self.holder(namespace, &held.name);
-        let ends_policy = held.has_policy && !holder.is_some_and(|holder| self.is_public(holder));
-        let ends_expiry = held.has_expiry && self.options.rule(namespace).is_none();
-        if !ends_policy && !ends_expiry {
+        if !held.has_policy || holder.is_some_and(|holder| self.is_public(holder)) {
             return None;
         }
         Some(Change::Bucket(Box::new(BucketSpec {
             name: held.name.clone(),
             owner: Some(held.owner.clone()),
-            policy: ends_policy.then_some(PolicySpec::Canned(CannedPolicy::None)),
-            expiry: ends_expiry.then(Vec::new),
+            policy: Some(PolicySpec::Canned(CannedPolicy::None)),
             ..BucketSpec::default()
         })))
     }

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use cairn_access_admin::buckets::QuotaLimits;
 use cairn_policy::CannedPolicy;
-use cairn_provisioning::declaration::bucket::PolicySpec;
+use cairn_provisioning::declaration::bucket::{BucketSpec, PolicySpec};
 use cairn_provisioning::managed::{
     Change, HeldBucket, HeldKey, Login, Owner, PrincipalSpec, SecretText,
 };
@@ -227,16 +227,25 @@ fn public_access_needs_the_owner_and_the_administrator() {
 }
 
 #[test]
-fn expiry_pauses_while_its_namespace_is_off_the_list() {
-    for (rule, expected) in [("web", None), ("other", Some(Vec::new()))] {
-        let mut world = World::new(rule, json!({"expiry": [{"days": 1}]}));
-        world.inventory.buckets[0].has_expiry = true;
-        let expiry = match world.plan().revocations().pop() {
-            Some(Change::Bucket(spec)) => spec.expiry,
-            _ => None,
-        };
-        assert_eq!(expiry, expected, "{rule}");
-    }
+fn expiry_runs_only_while_the_present_resource_is_applied() {
+    let mut world = World::new("web", json!({"expiry": [{"days": 1}]}));
+    assert_eq!(world.plan().expiry_pauses(), []);
+    world.inventory.buckets[0].has_expiry = true;
+    let pause = Change::Bucket(Box::new(BucketSpec {
+        name: "web-photos".to_owned(),
+        owner: Some("c.web".to_owned()),
+        expiry: Some(Vec::new()),
+        ..BucketSpec::default()
+    }));
+    let mut plan = world.plan();
+    assert_eq!(plan.expiry_pauses(), std::slice::from_ref(&pause));
+    plan.record_bucket(&world.buckets[0], false);
+    assert_eq!(plan.expiry_pauses(), std::slice::from_ref(&pause));
+    plan.record_bucket(&world.buckets[0], true);
+    assert_eq!(plan.expiry_pauses(), []);
+
+    world.buckets.clear();
+    assert_eq!(world.plan().expiry_pauses(), [pause]);
 }
 
 #[test]
@@ -400,13 +409,8 @@ fn lock_that_nobody_can_lift_needs_the_administrator() {
         ("*", "Compliance", Some(Reason::LockNotAllowed)),
         ("*,compliance=true", "compliance", None),
     ] {
-        let spec = json!({"lock": {"mode": mode, "days": 1}, "expiry": [{"days": 9}]});
-        let mut world = World::new(rule, spec);
-        let applied = world.plan().bucket(&world.buckets[0]).unwrap();
-        assert_eq!(applied.lock.is_some(), expected.is_none(), "{rule} {mode}");
-        assert_eq!(applied.expiry.unwrap().len(), 1);
-        let withheld = world.plan().check_withheld(&world.buckets[0]).err();
-        assert_eq!(reason(withheld.as_ref()), expected);
+        let mut world = World::new(rule, json!({"lock": {"mode": mode, "days": 1}}));
+        assert_eq!(world.bucket_problem(0), expected, "{rule} {mode}");
 
         world.inventory.buckets.clear();
         assert_eq!(world.bucket_problem(0), expected, "{rule} {mode}");
@@ -419,10 +423,7 @@ fn suspended_namespace_gets_nothing_and_can_still_give_up_rights() {
     world.apply("web/app", photos("write")).unwrap();
     world.inventory.suspended_owners.push("c.web".to_owned());
 
-    let applied = world.plan().bucket(&world.buckets[0]).unwrap();
-    assert_eq!((applied.expiry, applied.policy), (Some(Vec::new()), None));
-    let withheld = world.plan().check_withheld(&world.buckets[0]).err();
-    assert_eq!(reason(withheld.as_ref()), Some(Reason::NamespaceSuspended));
+    assert_eq!(world.bucket_problem(0), Some(Reason::NamespaceSuspended));
     for id in ["web/app", "web/second"] {
         let problem = world.apply(id, photos("read")).err();
         assert_eq!(problem, Some(Reason::NamespaceSuspended), "{id}");

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_access_admin::buckets::ROOT_NAME;
+use cairn_access_admin::buckets::due::rules_of;
 use cairn_access_admin::grants::Level;
 use cairn_access_admin::{AccessAdmin, quotas};
 use cairn_admin_api::ChangeError;
 use cairn_identity::managed::label_of;
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, PolicyHolder, Role, StoredGrant, User};
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::settings::DocumentKind;
 use futures::future::{BoxFuture, try_join_all};
 
 use super::model::{
@@ -17,6 +17,7 @@ use super::model::{
 };
 use super::ownership::Manager;
 use super::restrictions::has_allowing_policy;
+use crate::declaration::bucket::ExpiryRule;
 
 /// Maximum number of buckets that are read at the same time.
 const CONCURRENCY: usize = 16;
@@ -84,7 +85,9 @@ async fn held_buckets(
                     id: read.bucket.bucket.get(),
                     settings_epoch: read.settings.epoch.get(),
                     has_policy: has_allowing_policy(&read.settings),
-                    has_expiry: (read.settings.documents).contains_key(&DocumentKind::Lifecycle),
+                    has_expiry: rules_of(&read.settings)
+                        .iter()
+                        .any(|rule| rule.id.starts_with(ExpiryRule::ID_PREFIX)),
                 });
             }
         }

@@ -166,7 +166,7 @@ pub struct HeldBucket {
     pub settings_epoch: u64,
     /// Whether the bucket has a policy that does not only deny, such as the one for public reading.
     pub has_policy: bool,
-    /// Whether the bucket has lifecycle rules.
+    /// Whether the bucket has a lifecycle rule that a declaration has made.
     #[serde(default)]
     pub has_expiry: bool,
 }
