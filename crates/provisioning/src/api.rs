@@ -2,12 +2,15 @@
 //! signature and begun the audit record before a call arrives here.
 
 use cairn_access_admin::AccessAdmin;
-use cairn_access_admin::users::Subject;
+use cairn_admin_api::ChangeError;
 use cairn_admin_api::bodies::{ErrorResponse, json_of, read};
+use cairn_runtime::timer_now;
 use futures::future::BoxFuture;
+use serde::{Deserialize, Serialize};
 
-use crate::apply::preview::preview;
-use crate::apply::{apply, check, user};
+use crate::apply::losses::review;
+use crate::apply::preview::{COUNT_TIMEOUT, preview};
+use crate::apply::{Provisioned, apply, check};
 use crate::declaration::Declaration;
 use crate::managed;
 
@@ -18,10 +21,10 @@ pub const CHECK_PATH: &str = "/admin/v1/check-provisioning";
 /// Path of the endpoint that describes the changes that a checked list of declarations would make. It changes nothing.
 pub const PREVIEW_PATH: &str = "/admin/v1/preview-provisioning";
 
-/// Path of the endpoint that applies one declaration.
+/// Path of the endpoint that takes an [`ApplyRequest`].
 pub const APPLY_PATH: &str = "/admin/v1/provision";
 
-/// Path of the endpoint that applies the declaration of a user. Servers of earlier releases have only this one.
+/// Path of the endpoint that applies the declaration of a user, without consent. Earlier releases of the command call it.
 pub const APPLY_USER_PATH: &str = "/admin/v1/provision-user";
 
 /// Path of the endpoint that responds when all provisioned entries hold on every gateway.
@@ -33,6 +36,17 @@ pub const INVENTORY_PATH: &str = "/admin/v1/managed-inventory";
 
 /// Path of the endpoint that applies one change of a manager.
 pub const MANAGE_PATH: &str = "/admin/v1/provision-managed";
+
+/// Request to apply one declaration.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ApplyRequest {
+    /// Entry to apply.
+    #[serde(flatten)]
+    pub entry: Declaration,
+    /// Whether the operator has agreed to the losses that [`ChangeError::Unconfirmed`] lists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub yes: bool,
+}
 
 /// Endpoint that [`serve`] serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,16 +86,10 @@ pub fn serve<'a>(
                 let entries: Vec<Declaration> = read(body)?;
                 json_of(&preview(admin, &entries).await?)
             }
-            ProvisionCall::Apply => json_of(&apply(admin, &read(body)?).await?),
+            ProvisionCall::Apply => json_of(&apply_confirmed(admin, &read(body)?).await?),
             ProvisionCall::ApplyUser => {
-                let done = user::apply(admin, Subject::User, &read(body)?).await?;
-                tracing::info!(
-                    path = APPLY_USER_PATH,
-                    id = done.id,
-                    changed = done.changed,
-                    "applied a user change"
-                );
-                json_of(&done)
+                let entry = Declaration::User(read(body)?);
+                json_of(&apply_confirmed(admin, &ApplyRequest { entry, yes: false }).await?)
             }
             ProvisionCall::Inventory => json_of(&managed::inventory(admin, &read(body)?).await?),
             ProvisionCall::Manage => json_of(&managed::change(admin, &read(body)?).await?),
@@ -89,12 +97,50 @@ pub fn serve<'a>(
     })
 }
 
+/// Applies an entry, unless it would destroy data or lower a protection without consent.
+async fn apply_confirmed(
+    admin: &AccessAdmin,
+    request: &ApplyRequest,
+) -> Result<Provisioned, ChangeError> {
+    if !request.yes {
+        let deadline = timer_now() + COUNT_TIMEOUT;
+        let losses = review(admin, &request.entry, deadline).await?.losses;
+        ChangeError::require_consent(false, &losses)?;
+    }
+    apply(admin, &request.entry).await
+}
+
 #[cfg(test)]
 mod tests {
+    use cairn_admin_api::ErrorCode;
     use http::StatusCode;
 
     use super::*;
     use crate::test_cluster::TestCluster;
+
+    #[tokio::test(start_paused = true)]
+    async fn loss_is_refused_without_consent() {
+        let cluster = TestCluster::start().await;
+        let user =
+            r#"{"user": {"id": "bob", "access_key": "BOB123", "secret_key": "bobs-secret"}}"#;
+        let key = |terms: &str, consent: &str| {
+            format!(
+                r#"{{"key": {{"id": "bob", "access_key": "JOB1", "secret_key": "jobs-secret", "terms": {{{terms}}}}}{consent}}}"#
+            )
+        };
+        for (body, expected) in [
+            (user.to_owned(), None),
+            (key(r#""expires_ms": 30000000000000"#, ""), None),
+            (key(r#""expires_ms": 40000000000000"#, ""), None),
+            (key("", ""), Some(ErrorCode::Unconfirmed)),
+            (key("", r#", "yes": false"#), Some(ErrorCode::Unconfirmed)),
+            (key("", r#", "yes": true"#), None),
+            (key("", ""), None),
+        ] {
+            let served = serve(&cluster.admin, ProvisionCall::Apply, body.as_bytes()).await;
+            assert_eq!(served.err().map(|error| error.code), expected, "{body}");
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn calls_have_the_released_wire_format() {

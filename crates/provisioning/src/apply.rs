@@ -11,7 +11,7 @@ mod grant;
 pub(crate) mod losses;
 pub(crate) mod preview;
 pub(crate) mod principals;
-pub(crate) mod user;
+mod user;
 
 use std::collections::HashSet;
 

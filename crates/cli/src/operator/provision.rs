@@ -5,10 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result, bail};
 use cairn_admin_api::peer::CommandError;
 use cairn_admin_api::printable;
-use cairn_provisioning::api::{
-    APPLY_PATH, APPLY_USER_PATH, BARRIER_PATH, CHECK_PATH, PREVIEW_PATH,
-};
-use cairn_provisioning::declaration::Declaration;
+use cairn_provisioning::api::{APPLY_PATH, ApplyRequest, BARRIER_PATH, CHECK_PATH, PREVIEW_PATH};
 use cairn_provisioning::{Effect, EntryPreview, Plan, Provisioned};
 use cairn_s3::dialect::Dialect;
 use http::StatusCode;
@@ -26,7 +23,8 @@ struct AppliedEntry {
     changes: Vec<String>,
 }
 
-/// Checks a provisioning file against the cluster, and then applies its entries in order. Losses need consent.
+/// Checks a provisioning file against the cluster, and then applies its entries in order. The server refuses each
+/// loss without consent, so the question about those of the preview comes before the first change.
 pub(super) fn run(cli: &Cli, file: &Path, consent: Consent) -> Result<()> {
     // The cluster's dialect is not available here. The file is read with the more lenient one, and the server
     // checks it again with its own.
@@ -60,7 +58,7 @@ pub(super) fn run(cli: &Cli, file: &Path, consent: Consent) -> Result<()> {
         consent.require(&losses)?;
     }
     let mut applied = Vec::new();
-    let ended = block_on(apply(cli, &plan, previews, &mut applied))?;
+    let ended = apply(cli, &plan, previews, consent, &mut applied);
     let text = || -> String {
         let entries = applied.iter();
         entries
@@ -80,15 +78,8 @@ async fn check_and_preview(cli: &Cli, plan: &Plan) -> Result<Option<Vec<EntryPre
     match unless_unknown_path(cli.api.change(CHECK_PATH, entries).await)? {
         Some(None) => unless_unknown_path(cli.api.change(PREVIEW_PATH, entries).await),
         Some(Some(rejection)) => bail!(plan.describe(&rejection)),
-        // A server of an earlier release does not have the check, but it can provision users.
-        None if entries
-            .iter()
-            .all(|entry| matches!(entry, Declaration::User(_))) =>
-        {
-            Ok(None)
-        }
         None => bail!(
-            "the server runs an earlier release, which can only create and update users: upgrade it first"
+            "the server runs an earlier release, which cannot check the file: upgrade it first"
         ),
     }
 }
@@ -109,27 +100,32 @@ fn unless_unknown_path<T>(response: Result<T, CommandError>) -> Result<Option<T>
 }
 
 /// Applies the entries, and adds each result to `applied`, which is therefore complete after a failure too.
-async fn apply(
+fn apply(
     cli: &Cli,
     plan: &Plan,
     previews: Vec<EntryPreview>,
+    consent: Consent,
     applied: &mut Vec<AppliedEntry>,
 ) -> Result<()> {
     let mut previews = previews.into_iter();
     for entry in &plan.declarations {
-        let done = match entry {
-            // Servers of earlier releases have only this endpoint.
-            Declaration::User(spec) => cli.api.change(APPLY_USER_PATH, spec).await,
-            _ => cli.api.change(APPLY_PATH, entry).await,
-        };
+        let preview = previews.next();
+        let is_agreed = preview
+            .as_ref()
+            .is_some_and(|preview| !preview.losses.is_empty());
+        let yes = consent.yes || is_agreed;
+        let done = Consent { yes, ..consent }.send(|yes| {
+            let entry = entry.clone();
+            block_on(cli.api.change(APPLY_PATH, &ApplyRequest { entry, yes }))
+        });
         let result: Provisioned =
             done.with_context(|| format!("cannot provision {}", entry.subject()))?;
-        let preview = previews.next().filter(|_| result.is_changed());
+        let preview = preview.filter(|_| result.is_changed());
         let changes = preview.map_or_default(|preview| preview.changes);
         applied.push(AppliedEntry { result, changes });
     }
     if applied.iter().any(|entry| entry.result.needs_barrier()) {
-        match cli.api.get(BARRIER_PATH).await {
+        match block_on(cli.api.get(BARRIER_PATH))? {
             // A server of an earlier release has no barrier.
             Ok(())
             | Err(CommandError::Refused {

@@ -7,7 +7,7 @@ use cairn_identity::Directory;
 use cairn_types::account::Account;
 
 /// Makes a user or an account match `spec`, and then its quota if `spec` has one.
-pub(crate) async fn apply(
+pub(super) async fn apply(
     admin: &AccessAdmin,
     subject: Subject,
     spec: &UserSpec,
