@@ -1,4 +1,4 @@
-"""Further buckets: one is deleted with its contents, also with a kill in between, and one is shared for a while."""
+"""Further buckets: one is deleted with its contents, one is shared for a while, and one comes from a file."""
 
 import http.client
 import json
@@ -11,6 +11,7 @@ from actions.growth import perhaps_interrupt
 
 BUCKET = "drafts"
 SHARED_BUCKET = "handouts"
+PROVISIONED_BUCKET = "reports"
 
 
 @action(2, when=lambda owner: not owner.mistakes and owner.status().is_healthy)
@@ -62,3 +63,22 @@ def share_a_folder_for_a_while(owner: Owner) -> None:
         if any(can_anybody_read(owner, key) for key in keys):
             raise Violation("command", "anybody can read a bucket that was made private")
     owner.must("bucket", "delete", SHARED_BUCKET, "--confirm", SHARED_BUCKET)
+
+
+@action(1, when=lambda owner: not owner.mistakes and owner.status().is_healthy)
+def turn_off_versioning_in_a_provisioning_file(owner: Owner) -> None:
+    """The server starts with the file, and leaves the change to the command."""
+    owner.must("bucket", "create", PROVISIONED_BUCKET, "--versioning")
+    if replace(owner.client(), bucket=PROVISIONED_BUCKET).request("PUT", "report", b"text").is_success:
+        file = owner.new_place("store").with_suffix(".yaml")
+        owner.shell.run(f"echo 'buckets: [{{name: {PROVISIONED_BUCKET}, versioning: false}}]' > {file}")
+        owner.machine.stop()
+        if refusal := owner.machine.start_or_get_refusal("--provision", str(file)):
+            raise Violation("start", f"a change that needs consent stops the start:\n{refusal}")
+        kinds = {"provisioning-incomplete"}
+        owner.expect(lambda status: status.reports(kinds), "undiagnosed", "nothing reports the change that is left out")
+        fault = "versioning is suspended without consent"
+        expect_refusal(owner.machine.admin("provision", file), "--yes", "command", fault)
+        owner.must("provision", file, "--yes")
+        owner.expect(lambda status: not status.reports(kinds), "false-alarm", "the warning outlasts the consent")
+    owner.must("bucket", "delete", PROVISIONED_BUCKET, "--confirm", PROVISIONED_BUCKET)
