@@ -77,6 +77,7 @@ impl Inspector {
         findings.extend(of_other_keys.into_iter().chain(of_root_keys));
         unchecked::remove_explained(&mut findings);
 
+        let parts = describe_parts(layout, report, storage, list);
         let active_format = responses.active_format;
         let mut status = ClusterStatus {
             groups,
@@ -85,7 +86,7 @@ impl Inspector {
             master_keys,
             findings,
             server,
-            ..describe_parts(layout, report, storage, list)
+            ..parts
         };
         self.add_agreement(&mut status, layout, list, report);
         self.add_processes(&mut status, &responses.own, list);
