@@ -143,7 +143,7 @@ def test_objects_do_not_go_unasked_to_somebody_who_took_the_name(store: DevServe
     stranger = store.client("s3", store.user("ann"))
     stranger.create_bucket(Bucket="docs")
     reply = Visitor(store, store.root).send("POST", "restore-backup-step?bucket=docs")
-    assert (reply.status, "go to ann" in reply.text, "--" in reply.text.split("<main")[1]) == (409, True, False)
+    assert (reply.status, "to ann" in reply.text, "--" in reply.text.split("<main")[1]) == (409, True, False)
     assert not stored_keys(stranger, "docs")
     store.admin("backup", "restore", "docs", "--to", "docs")
     assert stored_keys(stranger, "docs") == ["private"]

@@ -116,7 +116,7 @@ def test_webhook_keeps_its_name_and_shows_its_state(
     page.goto("alert-settings")
     page.get_by_label("URL of chat").fill(webhook.replace("127.0.0.1", "localhost"))
     press(page, "Test")
-    expect(refusal(page)).to_contain_text("enter “Token of chat” again")
+    expect(refusal(page)).to_contain_text("enter “Token of chat” again in the same step, or remove it.")
 
     page.goto("alert-settings")
     page.get_by_label("Token of chat", exact=True).fill("hush")

@@ -145,7 +145,7 @@ impl Users {
                 && let Some(inheritance) = self.inheritance(&directory, &id).await
             {
                 return Err(ChangeError::refused(format!(
-                    "{inheritance}. Choose another id, or add --inherit if it is the same holder"
+                    "{inheritance}. Choose another id [command line: add --inherit if it is the same holder]"
                 )));
             }
             let put_key = self.sealed_key(identities, &id, &key_pair).await?;

@@ -17,6 +17,9 @@ use crate::{Document, documents, text};
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Start of a note in brackets, in which a message names the options or the command for its remedy.
+const COMMAND_LINE_NOTE: &str = " [command line: ";
+
 documents! {
     /// Error response of IAM, STS or SNS.
     struct Failures { Error: Vec<Failure> }
@@ -336,17 +339,24 @@ pub(crate) fn in_time<T, E: Into<PageError>>(
 
 /// Turns a message of the server, which may quote any name, into a sentence.
 pub(crate) fn sentence(message: &str) -> String {
-    let mut sentence = crate::format::name(message.trim().trim_end_matches('.')) + ".";
-    let is_word = sentence.bytes().find(|byte| !byte.is_ascii_lowercase()) == Some(b' ');
-    if is_word && let Some(first) = sentence.get_mut(..1) {
-        first.make_ascii_uppercase();
-    }
-    sentence
+    cairn_admin_api::status::sentence(&crate::format::name(message.trim()))
 }
 
-/// Turns a line of the admin API into a sentence of plain text. The backticks around its commands become quotes.
+/// Turns a line of the admin API into a sentence, without its notes for the command line. Backticks enclose the
+/// commands that are left.
+pub(crate) fn admin_prose(line: &str) -> String {
+    let mut line = in_words(line);
+    while let Some((before, rest)) = line.split_once(COMMAND_LINE_NOTE)
+        && let Some((_, after)) = rest.split_once(']')
+    {
+        line = format!("{before}{after}");
+    }
+    sentence(&line)
+}
+
+/// Like `admin_prose`, but returns plain text, with quotes in place of the backticks.
 pub(crate) fn admin_sentence(line: &str) -> String {
-    let sentence = sentence(&in_words(line));
+    let sentence = admin_prose(line);
     if sentence.matches('`').count() % 2 == 1 {
         return sentence;
     }
@@ -369,6 +379,21 @@ mod tests {
             PageError::of_admin(ErrorCode::Refused, reason).to_string(),
             "Sending fails: connection refused: nothing listens at that address: run “cairn admin alerts”."
         );
+    }
+
+    #[test]
+    fn notes_for_the_command_line_are_left_out() {
+        for (line, expected) in [
+            ("drain it [command line: add --wait]", "Drain it."),
+            (
+                "a is refused (skip it [command line: --skip a]), and b [command line: `b --c`]",
+                "A is refused (skip it), and b.",
+            ),
+            ("cannot reach [::1]:80", "Cannot reach [::1]:80."),
+            ("cut off [command line: -", "Cut off [command line: -."),
+        ] {
+            assert_eq!(admin_sentence(line), expected);
+        }
     }
 
     #[test]

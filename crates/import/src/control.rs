@@ -215,7 +215,8 @@ impl Control {
             }
             Err(error) if error.rejection().is_none() => {
                 // The client's remedy for an untrusted certificate names a setting, which an import does not have.
-                refuse(&format!("cannot reach the source: {error}").replace("ca_file", "--ca-file"))
+                let option = "the trusted certificates [command line: --ca-file]";
+                refuse(&format!("cannot reach the source: {error}").replace("ca_file", option))
             }
             // An import needs no permission to read these documents.
             _ => Ok(()),
@@ -376,7 +377,8 @@ impl Control {
             (Action::Switch { is_forced }, Phase::Copying) => {
                 if !is_forced && status.pass_with_problems().is_some() {
                     return refuse(
-                        "some versions cannot be copied: solve the problems that `cairn admin import status` lists and run `compare`, or add --force",
+                        "some versions cannot be copied: solve their problems and compare again, or switch in spite of them \
+                         [command line: `cairn admin import status` lists them; run `compare`, or add --force]",
                     );
                 }
                 let server = secret::connect(keys, &job.source).await?;

@@ -100,11 +100,13 @@ impl From<RequestError> for ImportError {
         let text = plain(&error_chain(&error));
         if let Some(region) = error.rejection().and_then(Rejection::region) {
             Self::Refused(format!(
-                "the bucket is in the region {region:.64}: import it with that region's URL and --region {region:.64}"
+                "the bucket is in the region {region:.64}: import it with that region and its URL \
+                 [command line: --region {region:.64}]"
             ))
         } else if has_code(&error, ENDED_SESSION) {
             Self::Unavailable(
-                "the temporary keys for the source have expired: repeat your command `cairn admin import start` with new ones"
+                "the temporary keys for the source have expired: start the import again with new ones \
+                 [command line: repeat your `cairn admin import start`]"
                     .to_owned(),
             )
         } else if is_temporary(&error) {

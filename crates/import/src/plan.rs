@@ -96,7 +96,8 @@ async fn examine(
         && plan.obstacles.is_empty()
     {
         plan.notes.push(format!(
-            "import: it runs already, from {}; a start replaces its keys and limits, and another URL needs --change-url",
+            "import: it runs already, from {}; a start replaces its keys and the named limits, and another URL must be confirmed \
+             [command line: --change-url]",
             job.source.url
         ));
     }

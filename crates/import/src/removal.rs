@@ -84,8 +84,9 @@ impl HeldRemoval {
         };
         format!(
             "the source lacks {} of {} copied versions{earlier}, so Cairn keeps and serves the copies: if the source \
-             has lost its disks, bring them back or run `cairn admin import refuse-removal {bucket}`; if the versions \
-             were deleted on purpose, run `cairn admin import confirm-removal {bucket}`",
+             has lost its disks, bring them back or keep the copies \
+             [command line: `cairn admin import refuse-removal {bucket}`]; if the versions \
+             were deleted on purpose, remove the copies [command line: `cairn admin import confirm-removal {bucket}`]",
             self.versions, self.of
         )
     }

@@ -84,7 +84,10 @@ impl Skip {
 
     /// Returns the instruction for passing over this. A new command would lack the buckets and limits of the first one.
     pub(crate) fn advice(self) -> String {
-        format!("run your command `cairn admin import start` with {self} added")
+        format!(
+            "start the import again, and pass over {} [command line: add {self} to your `cairn admin import start`]",
+            self.name()
+        )
     }
 }
 

@@ -110,7 +110,7 @@ impl StraySecret {
             )
         } else {
             format!(
-                "enter {secret} again in the same step, or remove it. A command takes `{secret}=-` or `--unset {secret}`"
+                "enter {secret} again in the same step, or remove it [command line: `{secret}=-` or `--unset {secret}`]"
             )
         };
         format!(

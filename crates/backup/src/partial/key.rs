@@ -19,8 +19,7 @@ use super::saved::Entry;
 
 const OVERTAKEN: &str = "somebody else has changed the object during the restore";
 
-const LOST: &str =
-    "its data is lost, and cannot be repaired in place: --overwrite replaces the object";
+const LOST: &str = "its data is lost, and cannot be repaired in place: choose to overwrite it [command line: --overwrite]";
 
 /// Parameters that all keys of a step share.
 pub(super) struct KeyRestorer<'a> {

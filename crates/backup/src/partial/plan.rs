@@ -109,7 +109,8 @@ pub(super) fn check_writable(plan: &Plan, settings: &BucketSettings) -> Result<(
     let import = Job::of(settings).map_err(ChangeError::refused)?;
     if import.is_some_and(|job| job.phase != Phase::Finished) {
         return Err(ChangeError::Refused(format!(
-            "bucket {name} is being imported: restore into another bucket, or after `cairn admin import finish`"
+            "bucket {name} is being imported: restore into another bucket, or finish the import first \
+             [command line: `cairn admin import finish`]"
         )));
     }
     if plan.has_all_versions && settings.versioning != Some(Versioning::Enabled) {
@@ -166,7 +167,7 @@ async fn not_found(site: &Site, point: &SavedPoint, restore: &Restore) -> Change
     };
     match tokio::time::timeout(SEARCH_TIMEOUT, search).await {
         Ok(Some((number, time_ms))) => ChangeError::NoSuch(format!(
-            "{error}, but that of {} has it: add --point {number}",
+            "{error}, but that of {} has it [command line: add --point {number}]",
             Time(time_ms)
         )),
         _ => error,

@@ -71,7 +71,7 @@ pub(super) async fn check(
     let concern = concerns.join("; ");
     if !restore.allows_new_readers {
         return Err(ChangeError::Refused(format!(
-            "{concern}: restore to another bucket with --to, or pass --allow-new-readers"
+            "{concern}: restore to another bucket, or allow new readers [command line: --to, --allow-new-readers]"
         )));
     }
     notes.push(format!("Warning: {concern}."));
@@ -85,7 +85,7 @@ fn other_owner_note(restore: &Restore, owner: &str) -> Result<String, ChangeErro
         let name = &restore.bucket;
         return Err(ChangeError::Refused(format!(
             "bucket {name} now belongs to {owner}, who did not own it in the backup and would get its objects: restore \
-             to another bucket, or name {name} as the destination"
+             to another bucket, or allow new readers [command line: name {name} as the destination]"
         )));
     }
     Ok(format!(

@@ -102,7 +102,8 @@ impl PointIndex {
         let (&number, archive) = found.ok_or_else(|| {
             ChangeError::NoSuch(match name {
                 Some(name) => format!(
-                    "the backup has no point {name:?}: give a number or a time from `cairn admin backup list`"
+                    "the backup has no point {name:?} \
+                     [command line: give a number or a time from `cairn admin backup list`]"
                 ),
                 None => "the backup has no point yet".to_owned(),
             })

@@ -9,7 +9,6 @@ use http::StatusCode;
 
 use super::{BackupPath, browse};
 use crate::cluster::labels;
-use crate::error::admin_sentence;
 use crate::layout::{Layout, MenuItem};
 use crate::response::redirect;
 use crate::steps::{self, name_within};
@@ -109,25 +108,10 @@ async fn start(context: &Context, is_dry_run: bool) -> Result<Response, PageErro
     match run.advance(context).await {
         Ok(_) => render_run(context, &run, 0).await,
         Err(error) if error.status() == StatusCode::CONFLICT => {
-            let refusal = new_readers(context, run.request).await.unwrap_or(error);
-            render_form(context, Some(refusal)).await
+            render_form(context, Some(error)).await
         }
         Err(error) => Err(error),
     }
-}
-
-/// Words a refusal for the form, if a plan that allows new readers is accepted. The plan's notes name them.
-async fn new_readers(context: &Context, mut refused: StepRequest) -> Option<PageError> {
-    if refused.restore.allows_new_readers {
-        return None;
-    }
-    refused.restore.allows_new_readers = true;
-    refused.restore.is_dry_run = true;
-    let step: Step = context.admin(STEP_PATH, &refused).await.ok()?;
-    let notes = step.position.plan.notes.iter();
-    let notes: Vec<String> = notes.map(|note| admin_sentence(note)).collect();
-    let message = text::backup_restore::has_new_readers(notes.join(" "));
-    Some(PageError::conflict(message))
 }
 
 async fn render_form(context: &Context, refusal: Option<PageError>) -> Result<Response, PageError> {

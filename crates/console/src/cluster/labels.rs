@@ -10,6 +10,7 @@ use cairn_admin_api::status::{
 use cairn_types::id::DiskId;
 use cairn_types::time::Timestamp;
 
+pub(crate) use crate::error::admin_prose as sentence;
 use crate::format::Number;
 use crate::{Link, text};
 
@@ -111,9 +112,4 @@ pub(super) fn node_target(status: &ClusterStatus, node: &NodeStatus) -> String {
     } else {
         node.name.clone()
     }
-}
-
-/// Turns a line of the admin API into a sentence that is safe to show.
-pub(crate) fn sentence(line: &str) -> String {
-    cairn_admin_api::status::sentence(&crate::format::name(in_words(line)))
 }

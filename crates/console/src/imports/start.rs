@@ -12,6 +12,7 @@ use cairn_import::{Skip, Skips, Survey, Throttle};
 
 use super::amount;
 use crate::cluster::labels;
+use crate::error::admin_sentence;
 use crate::layout::{Layout, MenuItem};
 use crate::text::imports as words;
 use crate::{Command, Context, Link, PageError, Response};
@@ -65,7 +66,7 @@ pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
         source,
         buckets,
         throttle,
-        changes_url: false,
+        changes_url: context.is_checked("change-url"),
         resets_skips: false,
         resets_limits: false,
     };
@@ -77,7 +78,7 @@ pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
             .iter()
             .map(|one| words::refused(&one.bucket, &one.reason));
         let sentences: Vec<_> = refusals
-            .map(|text| labels::sentence(&text))
+            .map(|text| admin_sentence(&text))
             .chain([started])
             .collect();
         return Err(PageError::conflict(sentences.join(" ")));
@@ -90,6 +91,9 @@ pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
         if let Some(limit) = limit {
             command = command.option(option, limit);
         }
+    }
+    if request.changes_url {
+        command = command.flag("--change-url");
     }
     Ok(context.done(&Link::to("imports"), started, command))
 }

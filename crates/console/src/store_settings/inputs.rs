@@ -157,7 +157,7 @@ impl Inputs {
     pub(super) fn in_labels(&self, line: &str) -> String {
         let mut is_quoted = false;
         let pieces = line.split_inclusive(' ').map(|piece| {
-            let name = piece.trim_end_matches([' ', '.', ',', ':', ';']);
+            let name = piece.trim_matches([' ', '.', ',', ':', ';', '(', ')']);
             let input = self.all().find(|input| input.setting == name);
             let shown = match input.filter(|_| !is_quoted) {
                 Some(input) => piece.replacen(name, &words::field(&input.label), 1),
@@ -417,8 +417,8 @@ mod tests {
         };
         let rest = "“unset alerts.smtp_url now”, alerts.smtp_url_file, \"a alerts.smtp_url b\"";
         assert_eq!(
-            inputs.in_labels(&format!("alerts.smtp_url: {rest} or alerts.smtp_url.")),
-            format!("“Server”: {rest} or “Server”.")
+            inputs.in_labels(&format!("alerts.smtp_url: {rest} or (alerts.smtp_url).")),
+            format!("“Server”: {rest} or (“Server”).")
         );
     }
 }

@@ -41,10 +41,14 @@ pub(super) fn apply(
             job.switched_ms = Some(now_ms);
         }
         (Action::Finish { .. }, Phase::Copying) => {
-            return refuse("the bucket is not switched yet: run `cairn admin import switch` first");
+            return refuse(
+                "the bucket is not switched yet: switch it first [command line: `cairn admin import switch`]",
+            );
         }
         _ if job.is_paused => {
-            return refuse("the import is paused: run `cairn admin import resume` first");
+            return refuse(
+                "the import is paused: resume it first [command line: `cairn admin import resume`]",
+            );
         }
         (Action::Compare { reads_bytes }, _) => {
             job.comparison = Some(Comparison {
@@ -105,7 +109,8 @@ pub(super) fn decide(
                 }) =>
         {
             return refuse(
-                "the bucket has kept versions that the source no longer has: end the import with `cairn admin import switch` and `finish`",
+                "the bucket has kept versions that the source no longer has: switch and finish the import \
+                 [command line: `cairn admin import switch` and `finish`]",
             );
         }
         _ => return Ok(()),
@@ -134,7 +139,8 @@ pub(super) fn renew(
     // Passes remove the copies that their source lacks, and copy whatever another server has.
     if job.source.url != source.url && !request.changes_url {
         return refuse(&format!(
-            "the bucket is being imported from {}: if the same server has a new address, add --change-url",
+            "the bucket is being imported from {}: if the same server has a new address, confirm that \
+             [command line: add --change-url]",
             job.source.url
         ));
     }
@@ -159,9 +165,9 @@ pub(super) fn renew(
 
 fn refuse_ended(job: &Job) -> Result<(), ImportError> {
     refuse(if job.phase == Phase::Cancelled {
-        "the import is cancelled: run `cairn admin import cancel` again to delete the bucket"
+        "the import is cancelled: cancel it again to delete the bucket [command line: `cairn admin import cancel`]"
     } else {
-        "the import is finished: `cairn admin import report` prints its report"
+        "the import is finished [command line: `cairn admin import report` prints its report]"
     })
 }
 

@@ -103,7 +103,7 @@ other policy
 
 skipping policy
 400 InvalidRequest
-+ note policy: passed over (--skip policy)
++ note policy: passed over [command line: --skip policy]
 - obstacle
 
 other ownership controls

@@ -158,7 +158,9 @@ impl<'a> Translation<'a> {
         };
         match setting.skip().filter(|_| is_obstacle) {
             Some(skip) if self.source.skips.contains(&skip) => {
-                self.note(format!("{name}: passed over ({skip}), because it {text}"));
+                self.note(format!(
+                    "{name}: passed over [command line: {skip}], because it {text}"
+                ));
             }
             Some(skip) => self.plan.obstacles.push(format!(
                 "{name}: {} (to go on without it, {})",
