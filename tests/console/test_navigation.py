@@ -176,11 +176,14 @@ def test_times_are_local_and_name_their_zone(browsers: Browsers, server: DevServ
     utc = s3.head_object(Bucket=bucket, Key="a")["LastModified"]
     page = browsers.open(server, server.root, timezone_id="Asia/Kolkata")
     page.keyboard.type(f"/s3://{bucket}\n")
+    # The list of buckets is shown until then, and several of its times may be in the same second.
+    expect(page.get_by_role("link", name="a", exact=True)).to_be_visible()
     expect(page.get_by_title(f"{utc:%F %T} UTC")).to_have_text(f"{utc + timedelta(hours=5.5):%F %R} GMT+5:30")
     pick(page, "Share", "a")
     press(page, "Create link")
     expect(page.get_by_text("The link works until")).to_contain_text("GMT+5:30.")
-    expect(page.get_by_role("main")).not_to_contain_text("UTC")
+    # Without the space, the random access key in the link could match.
+    expect(page.get_by_role("main")).not_to_contain_text(" UTC")
 
 
 @pytest.mark.full
