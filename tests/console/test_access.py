@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 import pytest
 from botocore.exceptions import ClientError
-from browsing import Browsers, check_page, confirm, notice, pick, press, refusal, shown_command, sign_in
+from browsing import Browsers, agree, check_page, confirm, notice, pick, press, refusal, shown_command, sign_in
 from editing import fill, propose, review, save
 from playwright.sync_api import Locator, Page, expect
 from servers import DevServer, unique
@@ -163,6 +163,24 @@ def test_concurrent_grants_are_all_stored(server: DevServer, bucket: str) -> Non
         assert set(pool.map(give, folders)) == {303}
     text = Visitor(server, cookies=cookies).get(f"access?bucket={bucket}&who={name}").text
     assert all(f">{folder}<" in text for folder in folders)
+
+
+@pytest.mark.full
+def test_forms_of_access_keep_the_changes_of_others(page: Page, server: DevServer, s3: Any, bucket: str) -> None:
+    person = server.iam_user()
+    page.goto(f"give-access?bucket={bucket}&prefix=reports/&to={person.arn}")
+    server.admin("grant", person.name, f"{bucket}/reports", "--write")
+    press(page, "Save")
+    server.client("s3", person).put_object(Bucket=bucket, Key="reports/new")
+    agree(page, "would leave only reading")
+    assert_denied(server.client("s3", person).put_object, Bucket=bucket, Key="reports/new")
+
+    shown, theirs = (reading(f"{bucket}/{name}/*", Principal={"AWS": person.arn}) for name in ("shown", "theirs"))
+    s3.put_bucket_policy(Bucket=bucket, Policy=policy_of(shown))
+    page.goto(f"access?bucket={bucket}")
+    s3.put_bucket_policy(Bucket=bucket, Policy=policy_of(theirs, shown))
+    remove(page, rows_of(page, person.name).filter(has_text="shown/"))
+    assert stored_statements(s3, bucket) == [theirs]
 
 
 @pytest.mark.full

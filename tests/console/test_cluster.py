@@ -296,6 +296,14 @@ def test_disks_and_nodes_are_added_drained_and_removed(start_cluster: Callable[.
     disk = disks("disk")[str(new)][:8]
     change(disk, "Set weight", "50")
     assert disks("weight_percent")[str(new)] == 50
+    page.goto(f"change-cluster?action=set_weight&target={disks('disk')[str(new)]}")
+    expect(page.get_by_label("Weight in percent")).to_have_value("50")
+    gateway.admin("disk", "weight", disk, "60")
+    page.get_by_label("Weight in percent").fill("70")
+    press(page, "Set weight")
+    assert disks("weight_percent")[str(new)] == 60
+    agree(page, "to “60”")
+    assert disks("weight_percent")[str(new)] == 70
     change(disk, "Drain")
     assert disks("condition")[str(new)] == "draining"
     change(disk, "Cancel drain")

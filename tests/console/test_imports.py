@@ -6,6 +6,7 @@ from typing import Any
 from browsing import check_page, confirm, notice, press, refusal
 from playwright.sync_api import Page, expect
 from servers import DevServer, unique
+from visitor import Visitor
 
 
 def test_bucket_moves_in_from_plan_to_report(page: Page, s3: Any, start_server: Callable[..., DevServer]) -> None:
@@ -49,7 +50,7 @@ def test_bucket_moves_in_from_plan_to_report(page: Page, s3: Any, start_server: 
 
 
 def test_held_removal_shows_its_numbers_and_takes_an_answer(
-    page: Page, s3: Any, start_server: Callable[..., DevServer]
+    page: Page, server: DevServer, s3: Any, start_server: Callable[..., DevServer]
 ) -> None:
     source, bucket = start_server(), unique("emptied")
     owner = source.user()
@@ -70,7 +71,10 @@ def test_held_removal_shows_its_numbers_and_takes_an_answer(
 
     expect(page.get_by_role("form", name="Removal held")).to_contain_text("lacks 1 of 1", timeout=60_000)
     check_page(page)
-    press(page, "Keep the copies", "Switch")
+    press(page, "Keep the copies")
+    stale = Visitor(server, server.root).send("POST", f"import?bucket={bucket}", {"action": "confirm-removal"})
+    assert (stale.status, "decided to keep the copies" in stale.text) == (409, True)
+    press(page, "Switch")
     confirm(page)
     press(page, "Finish")
     confirm(page)

@@ -8,6 +8,7 @@ use cairn_import::control::{Action, ChangeRequest, ImportStatus, Imports, Status
 use cairn_import::{Pass, Phase, Skip, Tally};
 
 use crate::cluster::labels;
+use crate::error::admin_sentence;
 use crate::layout::{Layout, MenuItem};
 use crate::text::imports as words;
 use crate::{Command, Context, Link, PageError, Response, Route, format, routes};
@@ -131,17 +132,28 @@ async fn list(context: &Context) -> Result<Response, PageError> {
 }
 
 async fn show(context: &Context) -> Result<Response, PageError> {
+    let status = &requested(context).await?;
+    Layout::new(MenuItem::Imports, words::heading(&status.bucket))
+        .render(context, &ImportPage { context, status })
+        .await
+}
+
+async fn requested(context: &Context) -> Result<ImportStatus, PageError> {
     let buckets = vec![context.bucket()?.to_string()];
     let imports: Imports = context
         .admin(STATUS_PATH, &StatusRequest { buckets })
         .await?;
-    let status = imports
-        .buckets
-        .first()
-        .ok_or_else(|| PageError::not_found(words::unknown()))?;
-    Layout::new(MenuItem::Imports, words::heading(&status.bucket))
-        .render(context, &ImportPage { context, status })
-        .await
+    let status = imports.buckets.into_iter().next();
+    status.ok_or_else(|| PageError::not_found(words::unknown()))
+}
+
+/// Requires a yes to the removal of copies that somebody else has decided to keep since the form was shown.
+async fn agree_to_removal(context: &Context) -> Result<(), PageError> {
+    let status = requested(context).await?;
+    if status.held.is_some() || !status.is_removal_refused || context.is_checked("kept") {
+        return Ok(());
+    }
+    context.require_yes(&"kept".into(), vec![words::kept_meanwhile().to_owned()])
 }
 
 async fn change(context: &Context) -> Result<Response, PageError> {
@@ -180,6 +192,9 @@ async fn change(context: &Context) -> Result<Response, PageError> {
         "cancel" => (Action::Cancel, words::cancel_done()),
         _ => return Err(PageError::not_found(crate::text::change::unknown())),
     };
+    if action == Action::ConfirmRemoval {
+        agree_to_removal(context).await?;
+    }
     for name in flags {
         command = command.flag(&format!("--{name}"));
     }
@@ -188,7 +203,7 @@ async fn change(context: &Context) -> Result<Response, PageError> {
         .admin(CHANGE_PATH, &ChangeRequest { buckets, action })
         .await?;
     if let Some(refused) = imports.refused.first() {
-        return Err(PageError::conflict(labels::sentence(&refused.reason)));
+        return Err(PageError::conflict(admin_sentence(&refused.reason)));
     }
     let next = if action == Action::Cancel {
         Link::to("imports")

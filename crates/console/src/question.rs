@@ -4,9 +4,9 @@
 //! together with the yes. That copy of the form is sealed, because it may contain secrets.
 
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 
 use crate::link::encode_query;
+use crate::settings::json::digest;
 use crate::{Context, Link, PageError, text};
 
 /// Field with the sealed copy of a form.
@@ -26,7 +26,7 @@ pub(crate) struct Question {
 impl Context {
     /// Fails with a question that lists `lines`, unless the person has agreed to exactly this `subject`.
     pub(crate) fn require_yes(&self, subject: &Value, lines: Vec<String>) -> Result<(), PageError> {
-        let answer = hex::encode(Sha256::digest(subject.to_string()));
+        let answer = digest(subject);
         if self.fields(YES).contains(&answer.as_str()) {
             return Ok(());
         }

@@ -5,6 +5,7 @@ use cairn_access_admin::buckets::public::with_public_prefix;
 use cairn_access_admin::grants::{BucketFolder, Creation, Level};
 use cairn_policy::Resource;
 use cairn_types::name::BucketName;
+use serde_json::json;
 
 use super::grants;
 use super::policy::POLICY;
@@ -88,6 +89,7 @@ pub(super) async fn save(context: &Context) -> Result<Response, PageError> {
         _ => return Err(PageError::invalid(text::give::choose())),
     };
     let level = grants::typed_level(context);
+    agree_to_other_level(context, who, &location, level).await?;
     let granted = grants::give(context, who, &location, level, Creation::Never).await?;
     let name = format::name(&granted.grant.who);
     let path = format::name(&location);
@@ -106,6 +108,34 @@ pub(super) async fn save(context: &Context) -> Result<Response, PageError> {
         .with("folder", &location.folder);
     let command = grants::grant_command(context, &granted.grant);
     Ok(context.done(&result, notice, command))
+}
+
+/// Requires a yes to replace a grant of the other level, because the form does not show the present grants.
+async fn agree_to_other_level(
+    context: &Context,
+    who: &str,
+    location: &BucketFolder,
+    level: Level,
+) -> Result<(), PageError> {
+    let listed = grants::of_bucket(context, &location.bucket, &location.folder, Some(who)).await;
+    let access = match listed {
+        Ok(access) => access,
+        Err(error) if error.status().is_server_error() => return Err(error),
+        // The change itself reports an unknown person or a missing right.
+        Err(_) => return Ok(()),
+    };
+    let held = access.grants.iter();
+    let held = held.filter(|grant| grant.folder == location.folder);
+    let present = held.max_by_key(|grant| grant.level);
+    let Some(present) = present.filter(|grant| grant.level != level) else {
+        return Ok(());
+    };
+    let name = format::name(&present.who);
+    let line = match level {
+        Level::Read => text::give::narrows(name, format::name(location)),
+        Level::Write => text::give::widens(name, format::name(location)),
+    };
+    context.require_yes(&json!([present.who.arn, present.level]), vec![line])
 }
 
 /// Fails unless the person may see the bucket's list of access, to which the form leads.

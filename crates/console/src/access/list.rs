@@ -249,7 +249,7 @@ impl Rows<'_> {
             reason: other_reason(source),
             page_of_reason,
             is_conditional: other.is_conditional,
-            obstacle: lock_out_of(who),
+            obstacle: lock_out_of(who).or_else(|| other.obstacle.clone()),
             removal,
             command: other
                 .removal
@@ -267,10 +267,10 @@ impl Rows<'_> {
         let directory = self.directory;
         let holder = Holder::find(directory, DEFAULT_ACCOUNT, &other.who.arn)?;
         let policy = self.changeable_policy(&other.bucket).await?;
-        let is_named = is_named_in(holder, statements(policy).get(index)?, directory);
-        is_named.then(|| Removal {
+        let statement = statements(policy).get(index)?;
+        is_named_in(holder, statement, directory).then(|| Removal {
             action: Link::to("stop-sharing").with("bucket", &other.bucket),
-            item: index.to_string(),
+            item: crate::settings::json::digest(statement),
             question: text::access_list::confirm_stop(&other.who, &other.bucket),
         })
     }

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::grants;
 use super::policy::{POLICY, STATEMENTS, Statement, statements};
 use super::principals::{has_name, is_named_in};
-use crate::settings::json::set;
+use crate::settings::json::{digest, set};
 use crate::{Context, Document, PageError, Response, format, pointer, text};
 
 pub(super) async fn remove_grant(context: &Context) -> Result<Response, PageError> {
@@ -32,15 +32,17 @@ pub(super) async fn remove_grant(context: &Context) -> Result<Response, PageErro
     ))
 }
 
-/// Removes a user or role from the statement whose index is in the field `item`, if that allows something.
+/// Removes a user or role from the statement whose digest is in the field `item`, if that allows something. Unlike
+/// an index, a digest cannot select another statement after a change of the policy.
 pub(super) async fn stop_sharing(context: &Context) -> Result<Response, PageError> {
     let stored = POLICY.store.read(context, &context.bucket()?).await?;
     let directory = context.services().identities.current().await?;
     let no_grant = || PageError::conflict(text::access_list::no_statement());
     let holder =
         Holder::find(&directory, DEFAULT_ACCOUNT, context.field("person")).ok_or_else(no_grant)?;
-    let index: usize = context.field("item").parse().map_err(|_| no_grant())?;
     let mut kept = statements(&stored.document).to_vec();
+    let is_selected = |statement: &Value| digest(statement) == context.field("item");
+    let index = kept.iter().position(is_selected).ok_or_else(no_grant)?;
     let statement = kept.get_mut(index).filter(|statement| {
         Statement::read(statement).Effect == "Allow" && is_named_in(holder, statement, &directory)
     });

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::action::{Action, Change};
 use super::labels;
-use crate::error::admin_sentence;
+use crate::error::{admin_prose, admin_sentence};
 use crate::layout::{Layout, MenuItem};
 use crate::{Context, Link, PageError, Response, edit, format, text};
 
@@ -28,77 +28,80 @@ struct ChangePage<'a> {
 struct ChangeReport {
     done: String,
     warnings: Vec<String>,
-    /// Ways in which the change lowers the protection of data.
-    losses: Vec<String>,
 }
 
 pub(super) async fn form(context: &Context) -> Result<Response, PageError> {
     let change = requested(context)?;
-    if change.action != Action::ThrottleRepair || context.is_post() {
+    if context.is_post() {
         return render(context, change, None).await;
     }
-    let value = &repair_share(context).await?;
+    let present = present_value(context, &change).await?;
+    let value = present.as_deref().unwrap_or(change.value);
     render(context, Change { value, ..change }, None).await
 }
 
-async fn repair_share(context: &Context) -> Result<String, PageError> {
-    let request = RepairRequest::default();
-    let repair: RepairStatus = context.admin(repair::PATH, &request).await?;
-    Ok(repair.share_percent.to_string())
+/// Returns the stored value that a change would replace; `None` if the action has no such value.
+async fn present_value(
+    context: &Context,
+    change: &Change<'_>,
+) -> Result<Option<String>, PageError> {
+    Ok(match change.action {
+        Action::ThrottleRepair => {
+            let request = RepairRequest::default();
+            let repair: RepairStatus = context.admin(repair::PATH, &request).await?;
+            Some(repair.share_percent.to_string())
+        }
+        Action::SetWeight => {
+            let mut disks = super::status(context).await?.disks.into_iter();
+            let disk = disks.find(|disk| labels::disk_target(disk) == change.target);
+            disk.and_then(|disk| disk.weight_percent)
+                .map(|weight| weight.to_string())
+        }
+        _ => None,
+    })
 }
 
 pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
     let change = requested(context)?;
     let (path, body) = change.call()?;
-    if change.action == Action::ThrottleRepair {
+    if change.is_dry_run {
+        let report: ChangeReport = context.admin(path, &body).await?;
+        let checked = report.describe(admin_prose);
+        return render(context, change, Some(checked)).await;
+    }
+    let (_, back) = origin(change.action);
+    if let Some(present) = present_value(context, &change).await? {
         let typed = document(&change, change.value);
-        let present = document(&change, &repair_share(context).await?);
-        if edit::apply(context, &typed, &present)? != typed {
-            return Ok(context.done(&origin(change.action).1, text::edit::kept(), None));
+        if edit::apply(context, &typed, &document(&change, &present))? != typed {
+            return Ok(context.done(&back, text::edit::kept(), None));
         }
     }
-    let has_losses = !change.is_dry_run && agree_to_losses(context, &change).await?;
-    let ChangeReport { done, warnings, .. } = context.admin(path, &body).await?;
+    let with_yes = |yes| {
+        let mut body = body.clone();
+        if yes && let Some(fields) = body.as_object_mut() {
+            fields.insert("yes".to_owned(), Value::Bool(true));
+        }
+        body
+    };
+    let (report, yes): (ChangeReport, _) = context.admin_with_yes(path, with_yes).await?;
+    let mut command = change.command();
+    if yes {
+        command = command.flag("--yes");
+    }
     let result = if change.action.has_target() {
-        let lines = std::iter::once(&done).chain(&warnings);
-        lines
-            .map(|line| labels::sentence(line))
-            .collect::<Vec<_>>()
-            .join(" ")
+        report.describe(admin_sentence)
     } else {
         change.action.effect().to_owned()
     };
-    if change.is_dry_run {
-        return render(context, change, Some(result)).await;
-    }
-    let (_, back) = origin(change.action);
-    let mut command = change.command();
-    if has_losses {
-        command = command.flag("--yes");
-    }
     Ok(context.done(&back, result, command))
 }
 
-/// Requires a yes to a drain or a removal whose dry run shows that it lowers the protection. Returns whether it does.
-async fn agree_to_losses(context: &Context, change: &Change<'_>) -> Result<bool, PageError> {
-    if !matches!(
-        change.action,
-        Action::Drain | Action::RemoveDisk | Action::RemoveNode
-    ) {
-        return Ok(false);
+impl ChangeReport {
+    fn describe(&self, sentence: fn(&str) -> String) -> String {
+        let lines = std::iter::once(&self.done).chain(&self.warnings);
+        let sentences: Vec<_> = lines.map(|line| sentence(line)).collect();
+        sentences.join(" ")
     }
-    let dry_run = Change {
-        is_dry_run: true,
-        ..*change
-    };
-    let (path, body) = dry_run.call()?;
-    let ChangeReport { losses, .. } = context.admin(path, &body).await?;
-    if losses.is_empty() {
-        return Ok(false);
-    }
-    let lines = losses.iter().map(|loss| admin_sentence(loss));
-    context.require_yes(&body, lines.collect())?;
-    Ok(true)
 }
 
 /// Returns the value of a form's field as a document for `edit`.

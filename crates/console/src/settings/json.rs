@@ -1,6 +1,7 @@
 //! Reading, changing and printing of JSON documents.
 
 use serde_json::{Map, Value};
+use sha2::{Digest, Sha256};
 
 /// Members that are printed first, in the order in which people write them.
 const LEADING_MEMBERS: [&str; 13] = [
@@ -21,6 +22,11 @@ const LEADING_MEMBERS: [&str; 13] = [
 
 /// Maximum length of a list or an object that is printed on one line.
 const INLINE_LEN_MAX: usize = 60;
+
+/// Returns a hash by which a form names a value.
+pub(crate) fn digest(value: &Value) -> String {
+    hex::encode(Sha256::digest(value.to_string()))
+}
 
 /// Returns the indented document, which is empty for `null`.
 pub(crate) fn pretty(document: &Value) -> String {
