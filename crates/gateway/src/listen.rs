@@ -1,6 +1,7 @@
 //! Client connections: accepts them up to a limit, closes those that stall, and shuts them down gracefully.
 
 mod connection_use;
+mod displacement;
 mod slots;
 
 use std::convert::Infallible;
@@ -24,7 +25,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 use tokio_io_timeout::TimeoutStream;
 use tokio_rustls::server::TlsStream;
 
@@ -37,7 +38,8 @@ use crate::request_body::UnreadFlag;
 use crate::slow_reader::SlowReaderGuard;
 use crate::tls::{Protocols, Tls, cipher_suite, encryption, is_http_2};
 use crate::{Gateway, framing, http2, pipeline};
-pub(crate) use connection_use::ConnectionUse;
+pub(crate) use connection_use::{ConnectionUse, Holder};
+use slots::ConnectionSlot;
 pub use slots::ConnectionSlots;
 
 /// Maximum size of a request head in bytes. Larger ones are rejected with 431.
@@ -120,7 +122,7 @@ impl Listener {
 /// caller that stops `tasks` has to allow time for both the delay and those requests.
 ///
 /// To serve several addresses, call this function once per listener, with the same gateway and clones of the
-/// same `limit`. Each listener occupies one slot of the limit while it waits for a connection.
+/// same `limit`. Each listener holds up to one connection beyond the limit, for which it is making room.
 pub fn serve(
     listener: Listener,
     gateway: Arc<Gateway>,
@@ -145,8 +147,7 @@ pub fn serve(
                 tls: tls.clone(),
                 proxies: proxies.clone(),
                 kind,
-                slots: limit.clone(),
-                requests: Arc::default(),
+                requests: Arc::clone(&accepted.slot.requests),
                 tasks: tasks.clone(),
             };
             tasks.spawn_until_done("connection", server.serve(accepted, shutdown));
@@ -165,19 +166,21 @@ pub fn reject_all<'a>(
         let (_shutdown_sender, shutdown) = watch::channel(());
         let mut connections = FuturesUnordered::new();
         loop {
-            let accepted = tokio::select! {
-                accepted = accept(&listener.socket, limit) => accepted,
-                Some(()) = connections.next() => continue,
+            let mut next = pin!(accept(&listener.socket, limit));
+            let accepted = loop {
+                tokio::select! {
+                    accepted = &mut next => break accepted,
+                    Some(()) = connections.next() => {}
+                }
             };
-            match accepted {
-                Ok(accepted) => {
-                    connections.push(reject_requests(accepted, listener, shutdown.clone()));
+            let requests = Arc::clone(&accepted.slot.requests);
+            let rejection = reject_requests(accepted, listener, shutdown.clone());
+            connections.push(async move {
+                tokio::select! {
+                    () = rejection => {}
+                    () = requests.displaced() => {}
                 }
-                Err(error) => {
-                    tracing::warn!(%error, "failed to accept a connection");
-                    tokio::time::sleep(ACCEPT_RETRY_INTERVAL).await;
-                }
-            }
+            });
         }
     })
 }
@@ -210,11 +213,11 @@ async fn reject_requests(accepted: Accepted, listener: &Listener, mut shutdown: 
     }
 }
 
-/// Accepted connection, with the permits that count it against the connection limit.
+/// Accepted connection, with its place within the connection limit.
 struct Accepted {
     stream: TcpStream,
     peer: SocketAddr,
-    _permits: Vec<OwnedSemaphorePermit>,
+    slot: ConnectionSlot,
 }
 
 /// Signal that all connections have to end. It is sent by dropping the sender.
@@ -233,28 +236,28 @@ async fn accept_all(
     let (_shutdown_sender, shutdown) = watch::channel(());
     let mut drained = pin!(drained);
     loop {
-        let accepted = tokio::select! {
-            accepted = accept(&listener, limit) => accepted,
+        tokio::select! {
+            accepted = accept(&listener, limit) => serve(accepted, shutdown.clone()),
             () = &mut drained => return,
-        };
-        match accepted {
-            Ok(accepted) => serve(accepted, shutdown.clone()),
+        }
+    }
+}
+
+/// Waits for a client, and only then for a slot, so that no connection gives way in vain. Cancelling it may close the
+/// new connection.
+async fn accept(listener: &TcpListener, limit: &ConnectionSlots) -> Accepted {
+    loop {
+        match listener.accept().await {
+            Ok((stream, peer)) => {
+                let slot = limit.acquire().await;
+                return Accepted { stream, peer, slot };
+            }
             Err(error) => {
                 tracing::warn!(%error, "failed to accept a connection");
                 tokio::time::sleep(ACCEPT_RETRY_INTERVAL).await;
             }
         }
     }
-}
-
-async fn accept(listener: &TcpListener, limit: &ConnectionSlots) -> std::io::Result<Accepted> {
-    let permits = limit.acquire().await;
-    let (stream, peer) = listener.accept().await?;
-    Ok(Accepted {
-        stream,
-        peer,
-        _permits: permits,
-    })
 }
 
 /// Guard that counts a connection in the gauge of open connections until the guard is dropped.
@@ -279,7 +282,6 @@ struct ConnectionServer {
     tls: Option<Arc<Tls>>,
     proxies: TrustedProxies,
     kind: ListenerKind,
-    slots: ConnectionSlots,
     requests: Arc<ConnectionUse>,
     tasks: Tasks,
 }
@@ -291,8 +293,8 @@ impl ConnectionServer {
         tokio::select! {
             biased;
             () = self.serve_to_end(accepted, shutdown) => {}
-            () = self.slots.evicted(&self.requests) => {
-                tracing::debug!(%peer, "closed an idle anonymous connection to make room");
+            () = self.requests.displaced() => {
+                tracing::debug!(%peer, "closed a connection to make room");
             }
         }
     }

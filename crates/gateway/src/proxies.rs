@@ -134,13 +134,9 @@ impl ConnectionSource {
         }
     }
 
-    /// Notes the start of a request, and returns the record in which it has to end. Returns `None` if the connection
-    /// cannot be closed to make room anyway.
+    /// Notes the start of a request, and returns the record in which it has to end; `None` within the process.
     pub(crate) fn begin_request(&self) -> Option<Arc<ConnectionUse>> {
-        let requests = self
-            .requests
-            .as_ref()
-            .filter(|requests| !requests.is_kept())?;
+        let requests = self.requests.as_ref()?;
         requests.begin_request();
         Some(Arc::clone(requests))
     }

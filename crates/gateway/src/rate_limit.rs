@@ -16,13 +16,15 @@ mod reserve;
 mod token_queue;
 mod transfers;
 
-use cairn_identity::Signer;
+use cairn_identity::{Signer, managed};
+use cairn_policy::{CanonicalId, Identity};
 use cairn_runtime::Tasks;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use futures::{FutureExt, TryFutureExt};
 use http::request::Parts;
 
+use self::batch::BatchSender;
 pub(crate) use self::class::RateClass;
 use self::limiter::RateError;
 pub(crate) use self::limiter::RateLimiter;
@@ -31,8 +33,10 @@ pub(crate) use self::rates::Rates;
 use crate::Gateway;
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::authorize::{BucketAccess, RequestCaller};
+use crate::listen::Holder;
 use crate::ops::OperationContext;
 use crate::origin::RequestOrigin;
+use crate::request_log::note;
 
 impl Gateway {
     /// Starts the task without which the rates of accounts do not apply.
@@ -41,6 +45,7 @@ impl Gateway {
     }
 
     /// Counts a request toward the rate of the account that has signed it, and of the signer's namespace of Kubernetes.
+    /// Also counts its connection for the signer.
     ///
     /// # Errors
     /// `SlowDown`, or the metadata is unavailable.
@@ -50,6 +55,7 @@ impl Gateway {
         signer: &Signer,
         class: RateClass,
     ) -> Result<(), ApiError> {
+        note::holder(Holder::of_signer(signer, class));
         let rates = self.limits.rates_of_signer(Some(signer));
         if rates.is_empty() {
             return Ok(());
@@ -76,7 +82,8 @@ impl Gateway {
             return Ok(());
         }
         let attempt = transfers::attempt(&context.parts.headers);
-        let turn = batch::admit(&self.limits, &rates, count, attempt);
+        let sender = BatchSender::of(access);
+        let turn = batch::admit(&self.limits, &rates, sender, count, attempt);
         context
             .recheck()
             .during(turn.err_into::<ApiError>().boxed())
@@ -88,6 +95,11 @@ impl Gateway {
         let of_signer = self.limits.rates_of_signer(caller.signer.as_deref());
         of_signer.and(access.map_or_default(BucketAccess::charged_rates))
     }
+}
+
+/// Returns the namespace of Kubernetes that a caller acts for, or else the caller's account or standalone user.
+pub(crate) fn owner_of(caller: &Identity) -> CanonicalId {
+    managed::charged_owner(caller).unwrap_or_else(|| caller.id.clone())
 }
 
 impl From<RateError> for ApiError {

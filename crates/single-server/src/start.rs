@@ -144,7 +144,7 @@ async fn serve_until_stopped(
     plan.secrets = plan
         .secrets
         .with_stored_key(&directories.for_master_key())?;
-    let slots = connection_limit(&plan.config, &directories, extra_ports.len() + sites.len())?;
+    let slots = connection_limit(&plan.config, &directories)?;
     let Some((mut roles, services, admin)) =
         start_unless_stopped(&mut plan, directories, &federation, context, &mut signals).await?
     else {
@@ -275,11 +275,7 @@ fn protect_real_store(plan: &mut Plan, directories: &Directories) -> Result<()> 
 
 /// Returns the limit on client connections. It may be lower than the configured one, because file descriptors
 /// are reserved for disks and replicas first.
-fn connection_limit(
-    config: &Config,
-    directories: &Directories,
-    extra_listeners: usize,
-) -> Result<ConnectionSlots> {
+fn connection_limit(config: &Config, directories: &Directories) -> Result<ConnectionSlots> {
     let reserved = ReservedFiles {
         disks: directories.data().count(),
         replicas: replica_count(directories.for_metadata().count()),
@@ -287,9 +283,7 @@ fn connection_limit(
     };
     let limit = open_files::raise();
     let count = open_files::connections(limit, reserved, config.s3.max_connections)?;
-    // Each listener takes a slot before it waits for a connection, so extra listeners need slots of their
-    // own.
-    Ok(ConnectionSlots::new(count + extra_listeners))
+    Ok(ConnectionSlots::new(count))
 }
 
 /// Starts the roles and provisions the store. Returns `None` if the process receives a stop signal first.

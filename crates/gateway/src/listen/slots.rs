@@ -1,37 +1,46 @@
-//! Limit on open connections, at which idle anonymous ones give way.
+//! Limit on open connections, at which some give way to new ones: see `displacement`.
 
-use std::future::pending;
+use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit, Semaphore};
-use tokio::time::{sleep, timeout};
+use cairn_runtime::{Mutex, timer_now};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, timeout};
 
-use super::ConnectionUse;
+use super::{ConnectionUse, displacement};
 
-/// Minimum time without a request before a connection gives way, so that a new client can send its first one.
-const IDLE_GRACE: Duration = Duration::from_secs(1);
+/// Interval at which a listener without a slot looks again for connections that give way.
+const CHOICE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Interval at which a listener without a slot repeats its signal, in case another listener got the freed slot.
-const SIGNAL_INTERVAL: Duration = Duration::from_millis(100);
+/// Minimum time between two warnings about interrupted requests.
+const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Limit on the number of open connections. Further ones wait in the socket's backlog, or take the places
-/// of idle anonymous ones. Cloning shares the limit.
+/// Limit on the number of open connections. Further ones take the places of others, or wait in the socket's backlog.
+/// Cloning shares the limit.
 #[derive(Debug, Clone)]
 pub struct ConnectionSlots {
     all: Arc<Pool>,
-    limit: Arc<Mutex<usize>>,
+    limit: Arc<tokio::sync::Mutex<usize>>,
     /// Share that this value and its clones may use.
     share: Option<Arc<Pool>>,
+}
+
+/// Place of one connection, until the value is dropped.
+#[derive(Debug)]
+pub(super) struct ConnectionSlot {
+    pub(super) requests: Arc<ConnectionUse>,
+    permits: Vec<(Arc<Pool>, OwnedSemaphorePermit)>,
 }
 
 #[derive(Debug)]
 struct Pool {
     /// One permit for each connection that can still be opened. The semaphore is never closed.
     free: Arc<Semaphore>,
-    /// Signal for one idle anonymous connection to close, the one that has waited for it the longest.
-    room_needed: Notify,
+    /// Open connections by `ConnectionSlot::id`. Requests never take this lock.
+    open: Mutex<HashMap<usize, Arc<ConnectionUse>>>,
+    warned_at: Mutex<Option<Instant>>,
 }
 
 impl ConnectionSlots {
@@ -40,14 +49,13 @@ impl ConnectionSlots {
         let limit = limit.min(Semaphore::MAX_PERMITS);
         Self {
             all: Pool::new(limit),
-            limit: Arc::new(Mutex::new(limit)),
+            limit: Arc::new(tokio::sync::Mutex::new(limit)),
             share: None,
         }
     }
 
-    /// Changes the limit. Closes no connection: if more than `limit` are open, waits until enough of them
-    /// have ended. Meanwhile, each listener accepts at most one new connection. Cancel safe: a cancelled call
-    /// leaves the old limit in force.
+    /// Changes the limit. If more than `limit` are open, waits until enough of them have ended or given way to new
+    /// clients. Cancel safe: a cancelled call leaves the old limit in force.
     pub async fn resize(&self, limit: usize) {
         let limit = limit.min(Semaphore::MAX_PERMITS);
         let mut current = self.limit.lock().await;
@@ -72,47 +80,32 @@ impl ConnectionSlots {
         }
     }
 
-    /// Waits for a slot. Cancel safe.
-    pub(super) async fn acquire(&self) -> Vec<OwnedSemaphorePermit> {
+    /// Waits for a slot for a client that has arrived, and closes other connections if necessary. Cancel safe.
+    pub(super) async fn acquire(&self) -> ConnectionSlot {
         let mut permits = Vec::new();
         for pool in self.share.iter().chain([&self.all]) {
-            permits.push(pool.acquire().await);
+            permits.push((Arc::clone(pool), pool.acquire().await));
         }
-        permits
-    }
-
-    /// Returns when a connection has to close, because it is idle and anonymous, and a listener needs its slot.
-    /// Cancel safe. A connection that is in use touches no shared state here.
-    pub(super) async fn evicted(&self, connection: &ConnectionUse) {
-        while !connection.is_kept() {
-            let before = connection.idle_request_count();
-            let is_still_idle = || before.is_some() && connection.idle_request_count() == before;
-            sleep(IDLE_GRACE).await;
-            let mut signal = pin!(self.next_signal());
-            while is_still_idle() {
-                let Ok(pool) = timeout(IDLE_GRACE, &mut signal).await else {
-                    continue;
-                };
-                if is_still_idle() {
-                    return;
-                }
-                pool.room_needed.notify_one();
-                break;
-            }
+        let requests = Arc::new(ConnectionUse::new());
+        let slot = ConnectionSlot { requests, permits };
+        for (pool, _) in &slot.permits {
+            let requests = Arc::clone(&slot.requests);
+            pool.open.lock().insert(slot.id(), requests);
         }
-        pending::<()>().await;
+        slot
     }
+}
 
-    /// Waits for the signal of a pool in which the connection has a slot, and returns that pool.
-    async fn next_signal(&self) -> &Pool {
-        let Some(share) = &self.share else {
-            self.all.room_needed.notified().await;
-            return &self.all;
-        };
-        tokio::select! {
-            biased;
-            () = self.all.room_needed.notified() => &self.all,
-            () = share.room_needed.notified() => share,
+impl ConnectionSlot {
+    fn id(&self) -> usize {
+        Arc::as_ptr(&self.requests).addr()
+    }
+}
+
+impl Drop for ConnectionSlot {
+    fn drop(&mut self) {
+        for (pool, _) in &self.permits {
+            pool.open.lock().remove(&self.id());
         }
     }
 }
@@ -121,7 +114,8 @@ impl Pool {
     fn new(limit: usize) -> Arc<Self> {
         Arc::new(Self {
             free: Arc::new(Semaphore::new(limit)),
-            room_needed: Notify::new(),
+            open: Mutex::default(),
+            warned_at: Mutex::default(),
         })
     }
 
@@ -131,10 +125,34 @@ impl Pool {
         }
         let mut permit = pin!(Arc::clone(&self.free).acquire_owned());
         loop {
-            self.room_needed.notify_one();
-            if let Ok(permit) = timeout(SIGNAL_INTERVAL, &mut permit).await {
+            self.make_room();
+            if let Ok(permit) = timeout(CHOICE_INTERVAL, &mut permit).await {
                 return permit.expect("the semaphore is never closed");
             }
+        }
+    }
+
+    fn make_room(&self) {
+        let open: Vec<_> = self.open.lock().values().cloned().collect();
+        let states: Vec<_> = open.iter().map(|connection| connection.state()).collect();
+        let now = timer_now();
+        let chosen = displacement::choose(&states, now).into_iter();
+        for connection in chosen.filter_map(|position| open.get(position)) {
+            if connection.state().running > 0 {
+                self.warn(now, open.len());
+            }
+            connection.displace();
+        }
+    }
+
+    fn warn(&self, now: Instant, connections: usize) {
+        let mut warned_at = self.warned_at.lock();
+        if warned_at.is_none_or(|time| time + WARNING_INTERVAL <= now) {
+            *warned_at = Some(now);
+            tracing::warn!(
+                connections,
+                "interrupted requests of the owner with the most connections, because s3.max_connections is reached"
+            );
         }
     }
 }
@@ -142,19 +160,19 @@ impl Pool {
 #[cfg(test)]
 mod tests {
     use cairn_runtime::Tasks;
+    use tokio::time::sleep;
 
+    use super::displacement::IDLE_GRACE;
     use super::*;
+    use crate::listen::Holder;
 
-    /// Opens a connection, which holds its slot until it is evicted.
+    /// Opens a connection, which holds its slot until it is displaced.
     async fn connect(slots: &ConnectionSlots, tasks: &Tasks) -> Arc<ConnectionUse> {
-        let permits = slots.acquire().await;
-        let connection = Arc::new(ConnectionUse::default());
-        let slots = slots.clone();
-        let watched = Arc::clone(&connection);
+        let slot = slots.acquire().await;
+        let connection = Arc::clone(&slot.requests);
         tasks.spawn("connection", async move {
-            slots.evicted(&watched).await;
-            drop(watched);
-            drop(permits);
+            slot.requests.displaced().await;
+            drop(slot);
         });
         connection
     }
@@ -164,33 +182,23 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_idle_anonymous_connections_give_way_and_the_oldest_first() {
+    async fn excess_of_a_team_displaces_only_its_newest_requests() {
         let tasks = Tasks::new();
-        let slots = ConnectionSlots::new(5);
+        let slots = ConnectionSlots::new(4);
         let mut open = Vec::new();
-        for _ in 0..5 {
-            open.push(connect(&slots, &tasks).await);
-            sleep(2 * IDLE_GRACE).await;
+        for owner in ["other", "team", "team", "team", "team", "team"] {
+            let connection = connect(&slots, &tasks).await;
+            connection.begin_request();
+            connection.set_holder(Holder::new(owner, (), ()));
+            open.push(connection);
+            sleep(IDLE_GRACE / 10).await;
         }
-        for (connection, is_signed, sent_bytes) in [(0, true, 0), (1, false, 1 << 20)] {
-            open[connection].begin_request();
-            open[connection].end_request(is_signed, sent_bytes);
-        }
-        open[2].begin_request();
-        let states = || open.iter().map(is_open).collect::<Vec<_>>();
-
-        let _first = slots.acquire().await;
-        assert_eq!(states(), [true, true, true, false, true]);
-        let _second = slots.acquire().await;
-        assert!(timeout(10 * IDLE_GRACE, slots.acquire()).await.is_err());
-        assert_eq!(states(), [true, true, true, false, false]);
-        open[2].end_request(false, 100);
-        assert!(timeout(IDLE_GRACE / 2, slots.acquire()).await.is_err());
-        assert!(timeout(3 * IDLE_GRACE, slots.acquire()).await.is_ok());
+        let states: Vec<_> = open.iter().map(is_open).collect();
+        assert_eq!(states, [true, true, true, false, false, true]);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn full_share_evicts_only_its_own_connections() {
+    async fn full_share_displaces_only_its_own_connections() {
         let tasks = Tasks::new();
         let slots = ConnectionSlots::new(4);
         let websites = slots.half();

@@ -1,7 +1,7 @@
 //! Requests that do the work of many, such as `DeleteObjects`.
 //!
 //! A batch takes its tokens before its work, in the queue of its lowest limit and at half of that rate. So it puts no
-//! limit into debt, and single requests go on beside it.
+//! limit into debt, and single requests go on beside it. Each `BatchSender` has a queue of its own.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -10,8 +10,10 @@ use cairn_runtime::phases::{self, Phase};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::limiter::{RateError, RateLimiter, TOKEN_TIMEOUT};
+use super::owner_of;
 use super::rates::{Rates, Subject};
 use super::token_queue::TokenQueue;
+use crate::authorize::BucketAccess;
 
 /// Number of steps in which a batch takes one second's worth of tokens.
 const STEPS_PER_RATE: u32 = 10;
@@ -25,11 +27,32 @@ const WAITING_MIN: u32 = 16_000;
 /// Maximum number of entries that wait, at a high rate.
 const WAITING_MAX: u32 = 128_000;
 
-/// Batches whose lowest limit is the same.
+/// Relation of a batch's caller to the bucket. Callers of one kind cannot delay or crowd out those of another.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum BatchSender {
+    /// Bucket's owner with all its users, or the operator.
+    Owner,
+    /// Any other caller with a signature.
+    Guest,
+    Anonymous,
+}
+
+/// Batches with the same lowest limit and the same kind of sender.
 pub(super) struct BatchQueue {
     /// One permit for each entry that may wait. A batch waits with its rows or keys, outside every budget of memory.
     room: Semaphore,
     turns: TokenQueue,
+}
+
+impl BatchSender {
+    pub(super) fn of(access: &BucketAccess) -> Self {
+        match access.caller().identity() {
+            None => Self::Anonymous,
+            Some(caller) if caller.acts_for_cluster_root() => Self::Owner,
+            Some(caller) if owner_of(caller) == access.rules().owner => Self::Owner,
+            Some(_) => Self::Guest,
+        }
+    }
 }
 
 impl BatchQueue {
@@ -53,6 +76,7 @@ impl BatchQueue {
 pub(super) async fn admit(
     limiter: &RateLimiter,
     rates: &Rates,
+    sender: BatchSender,
     count: u64,
     attempt: usize,
 ) -> Result<(), RateError> {
@@ -63,7 +87,7 @@ pub(super) async fn admit(
     let _queued = phases::wait(Phase::Client);
     let step_len = (rate.get() / STEPS_PER_RATE).max(1).into();
     let reserve = |count| take_step(limiter, &limits, rate, count);
-    let queue = limiter.batch_queue(subject, rate);
+    let queue = limiter.batch_queue(subject, rate, sender);
     let Some(place) = queue.try_enter(count) else {
         return Err(limiter.reject(subject).await);
     };

@@ -27,7 +27,7 @@ use cairn_types::settings::Quota;
 use quick_cache::sync::Cache;
 use tokio::sync::Mutex;
 
-use super::batch::BatchQueue;
+use super::batch::{BatchQueue, BatchSender};
 use super::byte_limit::ByteLimit;
 use super::class::RateClass;
 use super::pace::Pace;
@@ -76,7 +76,7 @@ struct SharedLimiter {
     tokens: Cache<(Subject, NonZeroU32), Arc<Mutex<Tokens>>>,
     byte_limits: Cache<(Subject, NonZeroU64), Arc<ByteLimit>>,
     rejections: Cache<Subject, Arc<Rejections>>,
-    batch_queues: Cache<(Subject, NonZeroU32), Arc<BatchQueue>>,
+    batch_queues: Cache<(Subject, NonZeroU32, BatchSender), Arc<BatchQueue>>,
     reserve: Reserve,
 }
 
@@ -225,9 +225,14 @@ impl RateLimiter {
         meta.borrow_tokens(&name, rate.into(), count).await
     }
 
-    /// Returns the queue of the batches whose lowest limit this is.
-    pub(super) fn batch_queue(&self, subject: &Subject, rate: NonZeroU32) -> Arc<BatchQueue> {
-        let key = (subject.clone(), rate);
+    /// Returns the queue of the sender's batches whose lowest limit this is.
+    pub(super) fn batch_queue(
+        &self,
+        subject: &Subject,
+        rate: NonZeroU32,
+        sender: BatchSender,
+    ) -> Arc<BatchQueue> {
+        let key = (subject.clone(), rate, sender);
         let create = || Ok::<_, Infallible>(Arc::new(BatchQueue::new(rate)));
         let Ok(queue) = self.shared.batch_queues.get_or_insert_with(&key, create);
         queue

@@ -46,8 +46,6 @@ struct ConnectionLimit {
     open_files: u64,
     /// Configured limit, `s3.max_connections`.
     configured: usize,
-    /// Number of listeners besides that of S3. Each takes a slot while it waits for a connection.
-    extra_listeners: usize,
 }
 
 /// Runs the gateway until a stop signal.
@@ -61,10 +59,7 @@ pub(super) async fn serve(
     let own_address = config.active_storage.address()?;
     let [frontend, consumers, clients] = [(); 3].map(|()| context.tasks.child());
     let sites = websites::bind(config, &process.checks, &frontend).await?;
-    let limit = ConnectionLimit::new(
-        config.s3.max_connections,
-        own_address.iter().len() + sites.len(),
-    )?;
+    let limit = ConnectionLimit::new(config.s3.max_connections)?;
     let socket = sockets::bind(config.s3.address, "s3.address").await?;
     let s3_address = socket.local_addr()?;
     tracing::info!(address = %config.s3.address, "the gateway is listening");
@@ -252,7 +247,7 @@ fn readiness(
 }
 
 impl ConnectionLimit {
-    fn new(configured: usize, extra_listeners: usize) -> Result<Self, TooFewFiles> {
+    fn new(configured: usize) -> Result<Self, TooFewFiles> {
         let open_files = open_files::raise();
         let reserved = ReservedFiles {
             role_connections: INITIAL_ROLE_CONNECTIONS,
@@ -260,10 +255,9 @@ impl ConnectionLimit {
         };
         let count = open_files::connections(open_files, reserved, configured)?;
         Ok(Self {
-            slots: ConnectionSlots::new(count + extra_listeners),
+            slots: ConnectionSlots::new(count),
             open_files,
             configured,
-            extra_listeners,
         })
     }
 
@@ -293,7 +287,7 @@ impl ConnectionLimit {
                         tracing::error!(%error, "the limit of open files is too low for the disks of the cluster");
                         1
                     });
-                self.slots.resize(count + self.extra_listeners).await;
+                self.slots.resize(count).await;
                 last_count = role_connections;
             }
         }

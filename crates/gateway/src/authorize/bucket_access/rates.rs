@@ -9,7 +9,9 @@ use cairn_types::settings::Quota;
 
 use super::BucketAccess;
 use crate::api_error::ApiError;
+use crate::listen::Holder;
 use crate::rate_limit::Rates;
+use crate::request_log::note;
 use crate::rules::BucketRules;
 
 /// Minimum time between two queries for the quota of a bucket before large uploads.
@@ -28,10 +30,14 @@ impl BucketAccess {
         }
     }
 
-    /// Counts the request toward the rates of the bucket and of its owner, unless that has happened.
+    /// Counts the request toward the rates of the bucket and of its owner, unless that has happened. Also counts the
+    /// connection of an unsigned request for the owner.
     pub(super) async fn charge_once(&self) -> Result<(), ApiError> {
         if self.is_charged.load(Ordering::Relaxed) {
             return Ok(());
+        }
+        if self.caller.identity.is_none() {
+            note::holder(Holder::of_visitors(&self.rules().owner));
         }
         let rates = self.rates();
         if !rates.is_empty() {
