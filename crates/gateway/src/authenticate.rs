@@ -1,5 +1,5 @@
 //! Authentication of callers. New requests of all APIs and with all kinds of signatures go through
-//! `Gateway::verify_signer`, so a revoked key or session is rejected everywhere.
+//! `Gateway::identify_signer`, so a revoked key or session is rejected everywhere.
 
 use std::sync::Arc;
 
@@ -98,17 +98,34 @@ impl Gateway {
             .await
     }
 
-    /// Looks up an access key with its session token, and calls `verify` with the credential, or with `None`
-    /// if the key is absent or unknown. Only a verified request counts as a use of the key, and towards the
-    /// request rate of its account.
+    /// Runs `identify_signer`, and counts a verified request toward the request rate of its account.
     ///
     /// # Errors
-    /// Those of `verify`; `AccessDenied`, `InvalidToken`, `ExpiredToken`, `SlowDown`; or the identities are unavailable.
+    /// Those of `identify_signer`, or `SlowDown`.
     pub(crate) async fn verify_signer(
         &self,
         parts: &Parts,
         service: &'static str,
         class: RateClass,
+        keys: (Option<&str>, Option<&str>),
+        verify: impl FnOnce(Option<Credential>) -> Result<Verified, S3Error>,
+    ) -> Result<Authenticated, ApiError> {
+        let (verified, signer) = self.identify_signer(parts, service, keys, verify).await?;
+        if let Some(signer) = &signer {
+            self.charge_signer(parts, signer, class).await?;
+        }
+        Ok((verified, signer))
+    }
+
+    /// Looks up an access key with its session token, and calls `verify` with the credential, or with `None`
+    /// if the key is absent or unknown. Only a verified request counts as a use of the key. `charge_signer` must follow.
+    ///
+    /// # Errors
+    /// Those of `verify`; `AccessDenied`, `InvalidToken`, `ExpiredToken`; or the identities are unavailable.
+    pub(crate) async fn identify_signer(
+        &self,
+        parts: &Parts,
+        service: &'static str,
         (access_key, token): (Option<&str>, Option<&str>),
         verify: impl FnOnce(Option<Credential>) -> Result<Verified, S3Error>,
     ) -> Result<Authenticated, ApiError> {
@@ -128,7 +145,6 @@ impl Gateway {
             return Err(Code::InvalidToken.into());
         }
         self.identities.service.record_use(&signer, service);
-        self.charge_signer(parts, &signer, class).await?;
         Ok((verified, Some(signer)))
     }
 

@@ -272,6 +272,7 @@ pub struct Gateway {
     open_traces: minio::OpenTraces,
     /// Slots for calls of IAM and SNS.
     identity_calls: Slots,
+    long_calls: query_api::LongCalls,
     /// `None` if a setting turns MinIO's APIs off.
     minio: Option<Arc<cairn_minio::admin::AdminApi>>,
     write_observer: Option<WriteObserver>,
@@ -348,6 +349,7 @@ impl Gateway {
             event_streams: ops::event_stream::slots(),
             open_traces: minio::OpenTraces::default(),
             identity_calls: query_api::slots(),
+            long_calls: query_api::LongCalls::new(),
             minio: None,
             write_observer: None,
             known_format: AtomicU32::new(0),

@@ -5,6 +5,7 @@
 //! Parameters may contain tokens and passwords, and are never logged.
 
 mod failure;
+mod long_calls;
 mod route;
 
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_identity::Signer;
 use cairn_identity_api::{ApiAction, BODY_LEN_MAX, Call, Params, Service};
-use cairn_runtime::slots::{Slot, Slots};
+use cairn_runtime::slots::Slots;
 use cairn_s3::auth::Authenticator;
 use cairn_s3::body::PayloadForm;
 use cairn_s3::code::Code;
@@ -36,6 +37,7 @@ use crate::request_log::note;
 use crate::response_body::ResponseBody;
 use crate::{Gateway, document_body};
 pub(crate) use failure::QueryFailure;
+pub(crate) use long_calls::LongCalls;
 pub(crate) use route::{is_query_request, presumed_service};
 
 /// Only action whose response a web page may read. The page needs a token of the identity provider for it,
@@ -144,22 +146,27 @@ impl Gateway {
         if body.len() > len_max {
             return Err(ApiError::from(Code::MaxMessageLengthExceeded).into());
         }
-        // Short calls release the budget, because they may wait for a turn, a key, a provider or other changes.
-        let memory = (body.len() > UNSIGNED_BODY_LEN_MAX).then_some(memory);
-        let class = match memory {
-            Some(_) => RateClass::Data,
-            None => RateClass::Administration,
-        };
+        let is_long = body.len() > UNSIGNED_BODY_LEN_MAX;
+        // Calls release the budget before they wait for a turn or other changes, a long one once it has a place.
+        let memory = is_long.then_some(memory);
         // Some SDKs sign even the other actions, with whatever credentials they have. AWS ignores that too.
         let signer = if action.needs_signature() {
-            self.query_signer(action.service(), class, parts, body)
-                .await?
+            self.query_signer(action.service(), parts, body).await?
         } else {
             None
         };
+        let _place = match &signer {
+            Some(signer) if is_long => Some(self.long_calls.enter(signer)?),
+            _ => None,
+        };
+        drop(memory);
+        if let Some(signer) = &signer {
+            self.charge_signer(parts, signer, RateClass::Administration)
+                .await?;
+        }
         let _slot = match &signer {
             Some(signer) if action.service() != Service::Sts => {
-                Some(self.identity_call_slot(signer, memory.is_some()).await?)
+                Some(self.identity_calls.take(&signer.claimant()).await)
             }
             _ => None,
         };
@@ -176,25 +183,10 @@ impl Gateway {
         Ok(response.map(ResponseBody::full))
     }
 
-    /// Waits for a slot. A call that `holds_memory` of the shared budget is rejected instead.
-    async fn identity_call_slot(
-        &self,
-        signer: &Signer,
-        holds_memory: bool,
-    ) -> Result<Slot, ApiError> {
-        let claimant = signer.claimant();
-        if holds_memory {
-            let slot = self.identity_calls.try_take(&claimant);
-            return slot.ok_or_else(ApiError::slow_down);
-        }
-        Ok(self.identity_calls.take(&claimant).await)
-    }
-
     /// Verifies that the signature is for `service` and covers `body`. Returns `None` without a signature.
     async fn query_signer(
         &self,
         service: Service,
-        class: RateClass,
         parts: &Parts,
         body: Bytes,
     ) -> Result<Option<Arc<Signer>>, ApiError> {
@@ -221,7 +213,7 @@ impl Gateway {
         let key = claim.access_key();
         let token = claim.session_token();
         Ok(self
-            .verify_signer(parts, service.name(), class, (key, token), verify)
+            .identify_signer(parts, service.name(), (key, token), verify)
             .await?
             .1)
     }
