@@ -33,6 +33,7 @@ use http::request::Parts;
 use http::{
     HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header,
 };
+use http_body::Body;
 use tracing::field::{Empty, display};
 use tracing::{Instrument, Span};
 
@@ -101,10 +102,13 @@ impl RequestPayload {
     ) -> Result<Response<ResponseBody>, ApiError> {
         let gateway = context.gateway;
         gateway.admit_upload(context, self.body_mut()).await?;
-        match self {
-            Self::Body(body) => ops::dispatch(context, body).await,
-            Self::Form(form) => Box::pin(post_object::serve(context, *form)).await,
-        }
+        let response = match self {
+            Self::Body(body) => ops::dispatch(context, body).await?,
+            Self::Form(form) => Box::pin(post_object::serve(context, *form)).await?,
+        };
+        let len = response.body().size_hint().lower();
+        gateway.admit_listing(context, len).await?;
+        Ok(response)
     }
 }
 

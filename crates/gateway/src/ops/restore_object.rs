@@ -6,6 +6,7 @@ use cairn_engine::Engine;
 use cairn_s3::input::ObjectInput;
 use cairn_s3::output::{object_configured, restore_requested, with_version_id};
 use cairn_s3::xml::restore::parse_restore;
+use cairn_types::archive::RestoreState;
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::version::NamedVersion;
@@ -24,7 +25,11 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let object = access.stored_version(key, input.version, context.action(), false);
     let object = object.await?;
     let class = object.value.headers.storage_class;
-    let (index, response) = if object.value.archive.is_some() {
+    let (index, response) = if let Some(archive) = &object.value.archive {
+        if matches!(archive.restore, RestoreState::NotRequested) {
+            // Boxed to keep the futures of requests small.
+            Box::pin(gateway.admit_restore(context, object.value.len)).await?;
+        }
         let version = Some(NamedVersion::of(object.value.version, object.value.is_null));
         let until = gateway
             .config

@@ -1,9 +1,10 @@
-//! Limits on bytes per second for each kind of work: uploads, responses, copies and reductions.
+//! Limits on bytes per second for each kind of work: uploads, responses, copies, reductions and restores.
 
 use std::pin::pin;
 
 use cairn_runtime::phases::{self, Phase};
-use http::HeaderMap;
+use cairn_s3::operations::Operation;
+use http::{HeaderMap, Method};
 use http_body::Body;
 
 use super::{Pace, RateClass, Rates};
@@ -18,6 +19,9 @@ const SMALL_UPLOAD_LEN: u64 = 1 << 20;
 
 /// Bytes of an upload that the buffers of two sockets can hold. Linux gives the sender up to 4 MiB.
 const BUFFERED_LEN: u64 = 8 << 20;
+
+/// Length up to which a listing is never rejected. It then takes no more memory than the buffers of its connection.
+const SHORT_LISTING_LEN: u64 = 16 << 10;
 
 impl Gateway {
     /// Returns the pace of a response's body; `None` if no limit on bytes per second applies.
@@ -58,6 +62,46 @@ impl Gateway {
         {
             let paid_len = self.queue(&pace, len, 1).await?;
             pace.wait_for(len - paid_len).await;
+        }
+        Ok(())
+    }
+
+    /// Waits until a restore may fetch `len` bytes. It queues like an upload, because its response cannot keep the
+    /// connection alive. A restore that is too large for the rate alone is admitted with the tokens so far.
+    ///
+    /// # Errors
+    /// `SlowDown`, or the request is denied meanwhile.
+    pub(crate) async fn admit_restore(
+        &self,
+        context: OperationContext<'_>,
+        len: u64,
+    ) -> Result<(), ApiError> {
+        if let Some(pace) = self.admit_transfer(context.bucket_access()?, None).await? {
+            let turn = pin!(self.queue(&pace, len, attempt(&context.parts.headers)));
+            context.recheck().during(turn).await?;
+        }
+        Ok(())
+    }
+
+    /// Admits a response of `len` bytes like a download if it is a long listing, because all of it stays in memory while
+    /// it is slowed down. The operator's listings are never rejected.
+    ///
+    /// # Errors
+    /// `SlowDown`.
+    pub(crate) async fn admit_listing(
+        &self,
+        context: OperationContext<'_>,
+        len: u64,
+    ) -> Result<(), ApiError> {
+        let caller = &context.authorized.caller;
+        if context.parts.method == Method::GET
+            && context.route.operation != Operation::GetObject
+            && len > SHORT_LISTING_LEN
+            && caller.rate_class() == RateClass::Data
+            && !caller.acts_for_cluster_root()
+        {
+            let access = context.authorized.bucket.as_deref();
+            self.admit_at(&self.rates(caller, access)).await?;
         }
         Ok(())
     }
