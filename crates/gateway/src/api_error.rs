@@ -576,7 +576,18 @@ impl From<Refusal> for ApiError {
                     .detail("PartNumber", number.to_string())
                     .into();
             }
-            Refusal::QuotaExceeded | Refusal::OwnerQuotaExceeded { .. } => Code::QuotaExceeded,
+            Refusal::QuotaExceeded => {
+                return Self::with_message(
+                    Code::QuotaExceeded,
+                    "The bucket's quota on stored bytes or objects is exceeded.",
+                );
+            }
+            Refusal::OwnerQuotaExceeded { .. } => {
+                return Self::with_message(
+                    Code::QuotaExceeded,
+                    "The quota on the bytes or objects in all buckets of this bucket's owner is exceeded.",
+                );
+            }
             Refusal::InvalidObjectState => {
                 return Self::with_message(
                     Code::InvalidObjectState,

@@ -3,9 +3,10 @@
 //! The metadata enforces the quota when a write is committed. The check here only saves the transfer of bytes
 //! that the commit would certainly reject.
 
+use cairn_s3::code::Code;
+use cairn_s3::error::S3Error;
 use cairn_s3::operations::BodyKind;
 use cairn_s3::replication::is_sealed_request;
-use cairn_types::namespace::Refusal;
 use cairn_types::settings::BucketSettings;
 
 use super::OperationContext;
@@ -56,5 +57,10 @@ pub(super) async fn check_len(access: &BucketAccess, len: Option<u64>) -> Result
     if len <= stored.stored_bytes() {
         return Ok(());
     }
-    Err(Refusal::QuotaExceeded.into())
+    let message = if exceeds_owner_quota {
+        "The upload alone is larger than the quota on the bytes in all buckets of this bucket's owner."
+    } else {
+        "The upload alone is larger than the bucket's quota on stored bytes."
+    };
+    Err(S3Error::with_message(Code::QuotaExceeded, message).into())
 }
