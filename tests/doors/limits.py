@@ -12,7 +12,7 @@ from itertools import product
 from pathlib import Path
 
 from api_server import ACCESSES, BUCKETS
-from client import ANONYMOUS, Browser, Client, Request, content_md5
+from client import ANONYMOUS, Browser, Client, Request, content_md5, receive
 from controller import running
 from entries import s3
 from store import ACCOUNT, Outside, Store, allow, deny, policy, unique
@@ -26,18 +26,32 @@ DELETIONS = f"<Delete>{'<Object><Key>none</Key><VersionId>null</VersionId></Obje
 # Calls of IAM that one user leaves waiting, beyond the user's slots.
 FLOOD_COUNT = 150
 
+# Batches of 1,000 keys that fill a queue.
+FULL_QUEUE_COUNT = 16
+CONNECTIONS_MAX = 64
+# White space does not count toward the size of a policy.
+LONG_DENIAL = policy(deny("*")) + " " * 30_000
+
 # Command that changes the quota of one bucket or owner.
 Quota = Callable[..., object]
 
 
 def check_limits(home: Path, outside: Outside) -> Iterator[str]:
-    with Store(home, outside) as store:
-        yield from check_doors_of_owner(store)
-        yield from check_visitors(store)
-        yield from check_batches(store)
-        yield from check_waiting_uploads(store)
-        yield from check_account(store)
-        yield from check_namespace(store)
+    (home / "full").mkdir(parents=True)
+    with Store(home, outside) as store, ThreadPoolExecutor(8) as pool:
+        # Each of these limits only its own team, and mostly waits.
+        checks = [
+            check_connections(home / "full", outside),
+            check_doors_of_owner(store),
+            check_visitors(store),
+            check_batches(store),
+            check_full_queue(store),
+            check_waiting_uploads(store),
+            check_account(store),
+            check_namespace(store),
+        ]
+        for faults in pool.map(list, checks):
+            yield from faults
         yield from check_ways(store)
 
 
@@ -51,10 +65,12 @@ def is_slowed_down(request: Request) -> bool:
         connection.close()
 
 
-def responds_soon(connection: HTTPConnection) -> bool:
+def responds_soon(*connections: HTTPConnection, seconds: float = 1) -> bool:
+    """Returns whether any of the connections gets a response in time."""
     with selectors.DefaultSelector() as selector:
-        selector.register(connection.sock, selectors.EVENT_READ)
-        return bool(selector.select(1))
+        for connection in connections:
+            selector.register(connection.sock, selectors.EVENT_READ)
+        return bool(selector.select(seconds))
 
 
 def use_up_bytes(quota: Quota, visit: Visit) -> None:
@@ -63,7 +79,7 @@ def use_up_bytes(quota: Quota, visit: Visit) -> None:
 
     def is_used_up() -> bool:
         for _ in range(LISTING_COUNT):
-            visit.hold(visit.client.request("GET", visit.name))
+            visit.hold(visit.client.request("GET", visit.name, {"max-keys": "1"}))
         return is_slowed_down(visit.client.request("GET", visit.path(visit.source)))
 
     wait_until(is_used_up, "downloads are refused", interval_seconds=0.5)
@@ -158,6 +174,7 @@ def check_account(store: Store) -> Iterator[str]:
     root.call("iam:PutUserPolicy", PolicyName="all", PolicyDocument=policy(allow("*")), **user)
     visit.keys = root.call("iam:CreateAccessKey", **user).keys()
     denial = policy(deny("s3:GetObject", f"{visit.arn}/*") | {"Principal": "*"})
+    long_denial = {"PolicyName": "none", "PolicyDocument": LONG_DENIAL}
 
     def use_console() -> None:
         browser = Browser(store.console, root.keys)
@@ -170,6 +187,7 @@ def check_account(store: Store) -> Iterator[str]:
         for name, step in (
             ("a session", root.action("sts:GetSessionToken").send),
             ("a bucket policy", partial(root.configure, visit.name, "policy", denial)),
+            ("a long policy", root.action("iam:PutUserPolicy", **user, **long_denial).send),
             ("the console", use_console),
             ("the deletion of a key", root.action("iam:DeleteAccessKey", AccessKeyId=visit.keys.access, **user).send),
         ):
@@ -211,9 +229,12 @@ def check_doors_of_owner(store: Store) -> Iterator[str]:
     copy = {"x-amz-copy-source": source}
     target = elsewhere.path("copy")
     upload = guest.client.request("POST", target, {"uploads": ""}).send().element("UploadId")
+    for number in range(20):
+        root.request("PUT", visit.path(f"long/{number:01000}")).send()
     with visit.held:
         use_up_bytes(quota, visit)
         for name, request in {
+            "a long listing": anonymous.request("GET", visit.name),
             "an unsigned download": anonymous.request("GET", source),
             "an unsigned upload": anonymous.request("PUT", source, body=CONTENT),
             "a website": Request(store.website, "GET", f"/{visit.source}", {"host": visit.name}),
@@ -280,6 +301,66 @@ def check_batches(store: Store) -> Iterator[str]:
         yield from each.result()
     if time.monotonic() - started < 2:
         yield "the deletions of a batch do not count"
+
+
+def check_full_queue(store: Store) -> Iterator[str]:
+    """Visitors who fill their queue of batches hold up no batch of the owner or the operator."""
+    root, visit, _ = add_team(store)
+    guest, _, _ = add_team(store)
+    root.request("DELETE", visit.name, {"publicAccessBlock": ""}).send()
+    root.configure(visit.name, "policy", policy(visit.bucket_rights() | {"Principal": "*"}))
+    store.admin("bucket", "quota", visit.name, "--requests-per-second=100")
+    root.request("HEAD", visit.name).send()
+
+    def batch(client: Client, count: int) -> Request:
+        body = f"<Delete>{'<Object><Key>none</Key></Object>' * count}</Delete>".encode()
+        return client.request("POST", visit.name, {"delete": ""}, content_md5(body), body)
+
+    with visit.held:
+        for visitor in store.client(ANONYMOUS), guest:
+            held = [visit.hold(batch(visitor, 1000)) for _ in range(FULL_QUEUE_COUNT + 1)]
+            wait_until(partial(responds_soon, *held), "the queue is full")
+        started = time.monotonic()
+        for name, client in ("the owner", root), ("the operator", store.root):
+            yield from failure(f"a batch of {name} beside those of visitors", batch(client, 20).send)
+        if (seconds := time.monotonic() - started) > 15:
+            yield f"two small batches wait for {seconds:.0f} s behind those of visitors"
+
+
+def check_connections(home: Path, outside: Outside) -> Iterator[str]:
+    """A team that uses up the connections locks out nobody, and interrupts no other team."""
+    with Store(home, outside, CAIRN_S3_MAX_CONNECTIONS=CONNECTIONS_MAX) as store:
+        root, visit, _ = add_team(store)
+        other, elsewhere, _ = add_team(store)
+        anonymous = store.client(ANONYMOUS)
+        user = {"UserName": "leaked"}
+        root.call("iam:CreateUser", **user)
+        root.call("iam:PutUserPolicy", PolicyName="all", PolicyDocument=policy(allow("*")), **user)
+        leaked = store.client(root.call("iam:CreateAccessKey", **user).keys())
+        root.request("DELETE", visit.name, {"publicAccessBlock": ""}).send()
+        root.configure(visit.name, "policy", policy(visit.bucket_rights() | {"Principal": "*"}))
+        probes = {
+            "a health check": anonymous.request("GET", "minio/health/live"),
+            "another team": other.request("HEAD", elsewhere.name),
+            "a call of IAM by the team's root": root.action("iam:ListUsers"),
+        }
+        upload = elsewhere.hold(other.request("PUT", elsewhere.path("slow"), body=CONTENT), 0)
+        for way, request, sent_len in (
+            ("idle connections", leaked.request("HEAD", visit.name), None),
+            ("uploads", leaked.request("PUT", visit.path("slow"), body=CONTENT), 0),
+            ("unsigned uploads", anonymous.request("PUT", visit.path("slow"), body=CONTENT), 0),
+            ("unfinished calls of IAM", leaked.action("iam:ListUsers"), 0),
+        ):
+            with visit.held:
+                for _ in range(CONNECTIONS_MAX + 8):
+                    visit.hold(request, sent_len)
+                for name, probe in probes.items():
+                    connection = visit.hold(probe)
+                    if not responds_soon(connection, seconds=12) or connection.getresponse().status != 200:
+                        yield f"{way} lock out {name}"
+        with elsewhere.held:
+            upload.send(CONTENT)
+            yield from failure("an upload of another team", lambda: receive(upload).require())
 
 
 def check_waiting_uploads(store: Store) -> Iterator[str]:
