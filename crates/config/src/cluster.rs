@@ -47,7 +47,7 @@ pub struct ClusterSection {
     /// Provisioning file that gateways apply after their start, and whenever its content changes.
     pub provision_file: PathBuf,
     /// Time after its last part at which an unfinished multipart upload is aborted; 0 means never. The default
-    /// applies only to stores that were created with it.
+    /// applies only to stores that were created with it, and never had a longer time.
     pub abort_uploads_after: Period,
     /// Time for which a disk or storage node may be away before other disks take its place. The default outlasts the
     /// reboot of a server, and adds little to a rebuild of hours.

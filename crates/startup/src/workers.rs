@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use cairn_backup::histories::BackupContents;
 use cairn_backup::points::TierCopyHolders;
-use cairn_cluster_client::MetaClient;
+use cairn_cluster_client::{MetaClient, MutateError};
 use cairn_config::Config;
 use cairn_crypto::KeyRing;
 use cairn_engine::{Dependencies, Engine, StragglerLimits};
@@ -17,6 +17,7 @@ use cairn_workers::{
     BackupPoints, Collector, Converter, Coordinator, IsResponsible, Lifecycle, Recoder, TierAccess,
     TierGuard, TierWatchSettings, Transfers, UploadExpiry, Workers, WorkersConfig,
 };
+use futures::future::BoxFuture;
 
 use crate::clients::Clients;
 use crate::clients::attempts::Attempts;
@@ -46,13 +47,17 @@ pub struct WorkerParts {
 /// Records, in the background, that the store was just created, so that it ends forgotten uploads by default. A new
 /// cluster accepts the record only once it has activated its format.
 pub fn record_new_store(meta: MetaClient, tasks: &Tasks) {
-    tasks.spawn("record a new store", async move {
-        let mut attempts = Attempts::default();
-        while let Err(error) = UploadExpiry::enable_default(&meta).await {
-            tracing::debug!(%error, "failed to record that the store is new; retrying");
-            attempts.wait().await;
-        }
-    });
+    let write = move || UploadExpiry::enable_default(&meta);
+    tasks.spawn("record a new store", write_record(write));
+}
+
+/// Repeats the write of a work record until it succeeds.
+async fn write_record(write: impl Fn() -> BoxFuture<'static, Result<(), MutateError>>) {
+    let mut attempts = Attempts::default();
+    while let Err(error) = write().await {
+        tracing::debug!(%error, "failed to record the default for forgotten uploads; retrying");
+        attempts.wait().await;
+    }
 }
 
 impl Clients {
@@ -81,18 +86,7 @@ impl Clients {
             collect_interval: Duration::from_millis(section.collect_interval_ms),
             collect_age: Duration::from_millis(section.collect_age_ms),
         };
-        let abort_after = config.cluster.abort_uploads_after.get();
-        if !abort_after.is_zero() {
-            let expiry = UploadExpiry {
-                is_responsible: Arc::clone(&is_responsible),
-                meta: self.meta.clone(),
-                topology: self.topology.clone(),
-                metrics: self.context.metrics.clone(),
-                abort_after,
-                is_default: !config.is_set(ABORT_SETTING),
-            };
-            tasks.spawn_essential("abort uploads", expiry.run());
-        }
+        self.start_upload_expiry(config, &is_responsible, tasks);
         let workers = Workers::new(
             Arc::clone(&is_responsible),
             self.meta.clone(),
@@ -113,6 +107,27 @@ impl Clients {
             metrics: self.context.metrics.clone(),
         };
         tasks.spawn_essential("coordinator", coordinator.run());
+    }
+
+    fn start_upload_expiry(&self, config: &Config, is_responsible: &IsResponsible, tasks: &Tasks) {
+        let abort_after = config.cluster.abort_uploads_after.get();
+        let default = Config::default().cluster.abort_uploads_after.get();
+        if abort_after.is_zero() || abort_after > default {
+            let meta = self.meta.clone();
+            let write = move || UploadExpiry::end_default(&meta);
+            tasks.spawn("record that uploads stay longer", write_record(write));
+        }
+        if !abort_after.is_zero() {
+            let expiry = UploadExpiry {
+                is_responsible: Arc::clone(is_responsible),
+                meta: self.meta.clone(),
+                topology: self.topology.clone(),
+                metrics: self.context.metrics.clone(),
+                abort_after,
+                is_default: !config.is_set(ABORT_SETTING),
+            };
+            tasks.spawn_essential("abort uploads", expiry.run());
+        }
     }
 
     /// Starts the work that depends on the backup's place and on the cold tiers, and restarts it when they change.

@@ -10,12 +10,14 @@ use cairn_cluster_client::{
     Blobs, Buckets, MetaClient, MutateError, QueryError, Schedule, TopologyCache, Uploads,
     WorkRecords,
 };
+use cairn_lifecycle::{Configuration, UnreadableDocument};
 use cairn_runtime::Metrics;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{ListUploads, ListedUpload, UploadKey};
 use cairn_types::namespace::root::BucketEntry;
+use cairn_types::settings::DocumentKind;
 use cairn_types::time::Timestamp;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
@@ -26,6 +28,10 @@ use crate::collect::time_before;
 /// Work record of a store that has had a default for `abort_after` since its creation. Clients of any other store may
 /// rely on uploads that stay open.
 const DEFAULT_RECORD: &str = "aborts-uploads-by-default";
+
+/// Work record of a store whose operator has chosen to keep uploads for longer than the default. It overrules
+/// [`DEFAULT_RECORD`], so that a start without the setting aborts none of them.
+const LONGER_RECORD: &str = "keeps-uploads-longer";
 
 /// Maximum number of uploads or parts per query.
 const PAGE: u32 = 1000;
@@ -46,7 +52,8 @@ pub struct UploadExpiry {
     pub metrics: Metrics,
     /// Time after the last part, or after the creation of an upload without parts, at which it is aborted.
     pub abort_after: Duration,
-    /// Whether no operator has chosen `abort_after`. It then applies only after [`Self::enable_default`].
+    /// Whether no operator has chosen `abort_after`. It then applies only between [`Self::enable_default`] and
+    /// [`Self::end_default`], and only to uploads that no lifecycle rule aborts.
     pub is_default: bool,
 }
 
@@ -55,6 +62,8 @@ pub struct UploadExpiry {
 enum ExpiryError {
     #[error("list uploads: {0}")]
     Query(#[from] QueryError),
+    #[error("read the lifecycle rules: {0}")]
+    Rules(#[from] UnreadableDocument),
     #[error("abort an upload: {0}")]
     Abort(#[from] MutateError),
 }
@@ -70,6 +79,15 @@ impl UploadExpiry {
     pub fn enable_default(meta: &MetaClient) -> BoxFuture<'static, Result<(), MutateError>> {
         let records = WorkRecords::new(meta.clone());
         Box::pin(async move { records.put(DEFAULT_RECORD, Bytes::from_static(b"1")).await })
+    }
+
+    /// Ends the default time of a store for good, before or after [`Self::enable_default`].
+    ///
+    /// # Errors
+    /// See `WorkRecords::put`.
+    pub fn end_default(meta: &MetaClient) -> BoxFuture<'static, Result<(), MutateError>> {
+        let records = WorkRecords::new(meta.clone());
+        Box::pin(async move { records.put(LONGER_RECORD, Bytes::from_static(b"1")).await })
     }
 
     /// Searches for forgotten uploads periodically, forever.
@@ -112,12 +130,9 @@ impl UploadExpiry {
     /// Whether the default time applies. Enables it in a store without buckets, which has no upload to lose, because
     /// the creation of a store can be interrupted before its record is written.
     async fn applies_default(&self) -> Result<bool, QueryError> {
-        if WorkRecords::new(self.meta.clone())
-            .get(DEFAULT_RECORD)
-            .await?
-            .is_some()
-        {
-            return Ok(true);
+        let records = WorkRecords::new(self.meta.clone());
+        if records.get(DEFAULT_RECORD).await?.is_some() {
+            return Ok(records.get(LONGER_RECORD).await?.is_none());
         }
         let buckets = Buckets::new(self.meta.clone());
         let is_empty = buckets.all(None).try_next().await?.is_none();
@@ -140,19 +155,41 @@ impl UploadExpiry {
                 Err(QueryError::Refused(Refusal::NoSuchBucket)) => continue,
                 entry => Arc::new(entry?),
             };
-            if let Err(error) = self.search_bucket(&uploads, &bucket, &mut deadlines).await {
+            if let Err(error) = self
+                .search_bucket(&uploads, group, &bucket, &mut deadlines)
+                .await
+            {
                 tracing::debug!(%error, bucket = %bucket.name, "failed to abort forgotten uploads");
             }
         }
         Ok(())
     }
 
+    /// Returns the rules of a bucket that take precedence over `abort_after`.
+    async fn preceding_rules(
+        &self,
+        group: GroupId,
+        bucket: BucketId,
+    ) -> Result<Configuration, ExpiryError> {
+        if !self.is_default {
+            return Ok(Configuration::default());
+        }
+        let settings = Schedule::new(self.meta.clone())
+            .settings(group, bucket)
+            .await?;
+        let document = settings.documents.get(&DocumentKind::Lifecycle);
+        let rules = document.map(Configuration::from_document).transpose()?;
+        Ok(rules.unwrap_or_default())
+    }
+
     async fn search_bucket(
         &self,
         uploads: &Uploads,
+        group: GroupId,
         bucket: &Arc<BucketEntry>,
         deadlines: &mut Deadlines,
     ) -> Result<(), ExpiryError> {
+        let rules = self.preceding_rules(group, bucket.bucket).await?;
         let mut next = Some((String::new(), None));
         while let Some((after_key, after_upload)) = next {
             let query = ListUploads {
@@ -174,7 +211,8 @@ impl UploadExpiry {
                         *unknown.insert(time_before(&blobs, group, self.abort_after).await?)
                     }
                 };
-                if upload.initiated < deadline {
+                let has_rule = rules.abort(upload.key.as_str(), upload.initiated).is_some();
+                if upload.initiated < deadline && !has_rule {
                     self.abort_if_idle(uploads, bucket, upload, deadline)
                         .await?;
                 }

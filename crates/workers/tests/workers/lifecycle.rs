@@ -180,9 +180,12 @@ async fn uploads_and_objects_are_removed_only_while_the_collector_is_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn default_time_of_forgotten_uploads_applies_only_to_a_store_that_has_enabled_it() {
+async fn default_time_of_forgotten_uploads_applies_only_where_nobody_may_rely_on_a_longer_one() {
     let store = Store::start().await;
     create_upload(&store, "forgotten").await;
+    create_upload(&store, "ruled").await;
+    let in_a_year = ABORT_UPLOADS.replace(">1<", ">365<");
+    store.set_rules(&[prefix_rule("ruled", &in_a_year)]).await;
     let expiry = UploadExpiry {
         is_responsible: Arc::new(|_| true),
         meta: store.meta.clone(),
@@ -194,9 +197,15 @@ async fn default_time_of_forgotten_uploads_applies_only_to_a_store_that_has_enab
     let tasks = Tasks::new();
     tasks.spawn("abort uploads", expiry.run());
     sleep(40 * DAY).await;
-    assert_eq!(store.upload_keys().await, ["forgotten"]);
+    assert_eq!(store.upload_keys().await, ["forgotten", "ruled"]);
     UploadExpiry::enable_default(&store.meta).await.unwrap();
-    store.wait_for(Store::upload_keys, &[""; 0]).await;
+    store.wait_for(Store::upload_keys, &["ruled"]).await;
+
+    UploadExpiry::end_default(&store.meta).await.unwrap();
+    UploadExpiry::enable_default(&store.meta).await.unwrap();
+    create_upload(&store, "kept").await;
+    sleep(40 * DAY).await;
+    assert_eq!(store.upload_keys().await, ["kept", "ruled"]);
 }
 
 #[tokio::test(start_paused = true)]
