@@ -20,8 +20,8 @@ use crate::error::if_found;
 use crate::{
     Client, Error, Listing, ListingKind, Marker, Object, Page, Request, Response, Version,
 };
-pub use deletion::Space;
 use deletion::VersionExpiry;
+pub use deletion::{Space, VersionRules};
 pub(crate) use uploads::OpenUpload;
 pub use versions::{LockSettings, StoredRetention};
 

@@ -76,7 +76,7 @@ mod transport;
 mod version;
 
 pub use acl::{Acl, Grant};
-pub use bucket::{Bucket, LockSettings, Space, StoredRetention};
+pub use bucket::{Bucket, LockSettings, Space, StoredRetention, VersionRules};
 pub use cairn_remote::ByteStream;
 pub use client::Client;
 pub use condition::Condition;

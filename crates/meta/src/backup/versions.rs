@@ -73,6 +73,8 @@ pub struct LockSupport {
     /// Actions that the key needs for locks and lacks, such as `s3:PutObjectRetention`. Empty if the place is known
     /// to have no Object Lock.
     pub lacking_permissions: Vec<&'static str>,
+    /// Whether a lifecycle rule expires only some versions of deleted files, so that the others stay.
+    pub has_partial_rule: bool,
     /// Time for which the place itself locks new files, in milliseconds; 0 if it does not.
     pub default_lock_ms: u64,
     /// Whether the place itself locks new files in compliance mode.

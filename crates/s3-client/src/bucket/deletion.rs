@@ -28,15 +28,28 @@ const VERSIONS_MAX: usize = 10_000;
 pub enum Space {
     /// The space is free, or a lifecycle rule will free it.
     Freed,
-    /// A delete marker hides the object, because a lock or a lacking permission keeps its versions.
+    /// A delete marker hides the object, because a lock, a rule or a lacking permission keeps its versions.
     Kept,
+}
+
+/// Effect of a bucket's lifecycle rules on the noncurrent versions under a prefix.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum VersionRules {
+    /// No rule concerns these versions, so a deletion removes them.
+    Absent,
+    /// A rule expires some of them. The operator has chosen to keep versions, so all stay.
+    ExpireSome,
+    /// A rule expires all of them.
+    ExpireAll,
+    /// The key may not read the rules, so the versions stay.
+    Unreadable,
 }
 
 /// Last reading of the lifecycle rules of a bucket that has turned out to keep versions.
 #[derive(Clone, Copy)]
 pub(super) struct VersionExpiry {
     read_at: Instant,
-    has_rule: Option<bool>,
+    rules: VersionRules,
 }
 
 impl Bucket {
@@ -48,7 +61,7 @@ impl Bucket {
         let is_versioned = self.version_expiry.lock().is_some();
         // Without a marker, an object stays visible until its space is free, so an interrupted deletion is repeated.
         if is_versioned
-            && self.expires_versions().await? == Some(false)
+            && self.version_rules().await? == VersionRules::Absent
             && self.delete_versions(name).await? == Space::Freed
         {
             return Ok(Space::Freed);
@@ -59,37 +72,38 @@ impl Bucket {
         if !is_hidden {
             return Ok(Space::Freed);
         }
-        match self.expires_versions().await? {
-            Some(true) => Ok(Space::Freed),
-            Some(false) if !is_versioned => self.delete_versions(name).await,
-            Some(false) | None => Ok(Space::Kept),
+        match self.version_rules().await? {
+            VersionRules::ExpireAll => Ok(Space::Freed),
+            VersionRules::Absent if !is_versioned => self.delete_versions(name).await,
+            VersionRules::Absent | VersionRules::ExpireSome | VersionRules::Unreadable => {
+                Ok(Space::Kept)
+            }
         }
     }
 
-    /// Returns whether a lifecycle rule expires the noncurrent versions under the prefix; `None` if the key may not read
-    /// the rules. Call this only for a bucket with versioning.
+    /// Returns the effect of the lifecycle rules under the prefix. Call this only for a bucket with versioning.
     ///
     /// # Errors
     /// When the server does not reply, or fails.
-    pub async fn expires_versions(&self) -> io::Result<Option<bool>> {
+    pub async fn version_rules(&self) -> io::Result<VersionRules> {
         let known = *self.version_expiry.lock();
         if let Some(known) =
             known.filter(|known| timer_now() - known.read_at < polling::scaled(RULES_INTERVAL))
         {
-            return Ok(known.has_rule);
+            return Ok(known.rules);
         }
         let request = Request::bucket(Method::GET, &self.name).flag("lifecycle");
-        let has_rule = match self.client.send(request).await {
-            Ok(response) => Some(has_expiry_rule(&response.body, &self.prefix)),
+        let rules = match self.client.send(request).await {
+            Ok(response) => effect_of_rules(&response.body, &self.prefix),
             Err(error) => match error.status().map(|status| status.as_u16()) {
-                Some(401 | 403) => None,
-                Some(400 | 404 | 405 | 501) => Some(false),
+                Some(401 | 403) => VersionRules::Unreadable,
+                Some(400 | 404 | 405 | 501) => VersionRules::Absent,
                 _ => return Err(error.into()),
             },
         };
         let read_at = timer_now();
-        *self.version_expiry.lock() = Some(VersionExpiry { read_at, has_rule });
-        Ok(has_rule)
+        *self.version_expiry.lock() = Some(VersionExpiry { read_at, rules });
+        Ok(rules)
     }
 
     /// Returns whether a name whose deletion has returned [`Space::Kept`] may still take space that no lifecycle rule
@@ -98,7 +112,7 @@ impl Bucket {
     /// # Errors
     /// When the server does not reply, fails, or does not permit the listing of versions.
     pub async fn keeps_space_of(&self, name: &str) -> io::Result<bool> {
-        if self.expires_versions().await? == Some(true) {
+        if self.version_rules().await? == VersionRules::ExpireAll {
             return Ok(false);
         }
         let versions = self.versions_of(name).await?;
@@ -142,40 +156,50 @@ impl Bucket {
     }
 }
 
-/// Whether a rule expires all noncurrent versions under `prefix`. A rule that spares the newest of them expires none
-/// here, because a deleted name has only one.
-fn has_expiry_rule(configuration: &[u8], prefix: &str) -> bool {
-    let rules = Reply::parse(configuration).document;
+/// Returns the strongest effect of a rule on the noncurrent versions under `prefix`. A rule that spares the newest of
+/// them does not expire all, because a deleted name has only one.
+fn effect_of_rules(configuration: &[u8], prefix: &str) -> VersionRules {
+    let document = Reply::parse(configuration).document;
     let is_unset = |value: Option<&str>| value.is_none_or(|value| value == "0");
-    rules.find_all(&["Rule"]).into_iter().any(|rule| {
-        let mut expirations = rule.find_all(&["NoncurrentVersionExpiration"]).into_iter();
-        rule.find("Status") == Some("Enabled")
-            && prefix.starts_with(rule.find("Prefix").unwrap_or_default())
+    let effects = document.find_all(&["Rule"]).into_iter().filter_map(|rule| {
+        let expiration = *rule.find_all(&["NoncurrentVersionExpiration"]).first()?;
+        let rule_prefix = rule.find("Prefix").unwrap_or_default();
+        let overlaps = prefix.starts_with(rule_prefix) || rule_prefix.starts_with(prefix);
+        let expires_all = prefix.starts_with(rule_prefix)
             && rule.find("Key").is_none()
             && is_unset(rule.find("ObjectSizeGreaterThan"))
             && is_unset(rule.find("ObjectSizeLessThan"))
-            && expirations.any(|expiration| is_unset(expiration.find("NewerNoncurrentVersions")))
-    })
+            && is_unset(expiration.find("NewerNoncurrentVersions"));
+        let effect = if expires_all {
+            VersionRules::ExpireAll
+        } else {
+            VersionRules::ExpireSome
+        };
+        (overlaps && rule.find("Status") == Some("Enabled")).then_some(effect)
+    });
+    effects.max().unwrap_or(VersionRules::Absent)
 }
 
 #[cfg(test)]
 mod tests {
+    use super::VersionRules::{Absent, ExpireAll, ExpireSome};
     use super::*;
 
     #[test]
-    fn only_a_rule_that_expires_every_deleted_name_counts() {
+    fn every_rule_under_the_prefix_counts_but_only_a_plain_one_frees_the_space() {
         let newer = "<NewerNoncurrentVersions>3</NewerNoncurrentVersions>";
-        for (filter, expiration, counts) in [
-            ("<Prefix>copies/</Prefix>", "", true),
-            ("<Prefix>other/</Prefix>", "", false),
-            ("<Tag><Key>a</Key><Value>b</Value></Tag>", "", false),
+        for (filter, expiration, effect) in [
+            ("<Prefix>copies/</Prefix>", "", ExpireAll),
+            ("<Prefix>other/</Prefix>", "", Absent),
+            ("<Prefix>copies/a/</Prefix>", "", ExpireSome),
+            ("<Tag><Key>a</Key><Value>b</Value></Tag>", "", ExpireSome),
             (
                 "<ObjectSizeGreaterThan>9</ObjectSizeGreaterThan>",
                 "",
-                false,
+                ExpireSome,
             ),
-            ("<ObjectSizeLessThan>9</ObjectSizeLessThan>", "", false),
-            ("", newer, false),
+            ("<ObjectSizeLessThan>9</ObjectSizeLessThan>", "", ExpireSome),
+            ("", newer, ExpireSome),
         ] {
             let rules = format!(
                 "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter>{filter}</Filter>\
@@ -183,8 +207,8 @@ mod tests {
                  </NoncurrentVersionExpiration></Rule></LifecycleConfiguration>"
             );
             assert_eq!(
-                has_expiry_rule(rules.as_bytes(), "copies/"),
-                counts,
+                effect_of_rules(rules.as_bytes(), "copies/"),
+                effect,
                 "{rules}"
             );
         }

@@ -62,8 +62,8 @@ fn broken(tier: &str, cause: String) -> Finding {
 
 fn keeps_space(tier: &str) -> Finding {
     let cause = format!(
-        "deletions free no space in the versioned bucket of the cold tier {tier}, because a lock or a lacking \
-         permission has kept the versions"
+        "deletions free no space in the versioned bucket of the cold tier {tier}, because a lock, a \
+         lifecycle rule or a lacking permission has kept the versions"
     );
     FindingKind::TierKeepsSpace.about(tier, cause).cure(
         "give the bucket a lifecycle rule that expires all noncurrent versions, and the tier's key \

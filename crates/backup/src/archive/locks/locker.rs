@@ -102,6 +102,11 @@ impl Locker {
         if !lacking.is_empty() {
             obstacles.push(format!("its key lacks {}", lacking.join(", ")));
         }
+        if self.support.has_partial_rule {
+            obstacles.push(
+                "its lifecycle rule expires only some old versions, so deleted files may keep their space".to_owned(),
+            );
+        }
         if self.support.has_object_lock && !self.is_compliance() {
             obstacles.push(format!(
                 "its locks are in governance mode, like the bucket's default retention of {}, which is longer than \

@@ -7,7 +7,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use cairn_meta::{FileVersion, FileVersions, LockSupport, VersionLock, VersionedFile};
 use cairn_runtime::millis;
-use cairn_s3_client::{Page, StoredRetention};
+use cairn_s3_client::{Page, StoredRetention, VersionRules};
 use cairn_types::time::Timestamp;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
@@ -47,8 +47,7 @@ impl FileVersions for BucketStore {
     async fn examine(&self) -> io::Result<LockSupport> {
         let mut support = self.examine_reading().await?;
         if !support.has_object_lock && support.lacking_permissions.is_empty() {
-            let lacking = Box::pin(self.lacking_to_free_space()).await?;
-            support.lacking_permissions.extend(lacking);
+            Box::pin(self.examine_freeing(&mut support)).await?;
             return Ok(support);
         }
         let (name, version) = PROBE;
@@ -151,20 +150,25 @@ impl BucketStore {
         Ok(support)
     }
 
-    /// Returns the permission whose lack may leave the versions of deleted files in the bucket for good.
-    async fn lacking_to_free_space(&self) -> io::Result<Option<&'static str>> {
+    /// Notes in `support` what may leave the versions of deleted files in the bucket for good.
+    async fn examine_freeing(&self, support: &mut LockSupport) -> io::Result<()> {
         if !self.bucket.seems_versioned().await? {
-            return Ok(None);
+            return Ok(());
         }
-        match self.bucket.expires_versions().await? {
-            None => return Ok(Some(TO_READ_RULES)),
-            Some(true) => return Ok(None),
-            Some(false) => {}
+        match self.bucket.version_rules().await? {
+            VersionRules::ExpireAll => {}
+            VersionRules::ExpireSome => support.has_partial_rule = true,
+            VersionRules::Unreadable => support.lacking_permissions.push(TO_READ_RULES),
+            VersionRules::Absent => {
+                let (name, version) = PROBE;
+                if is_denied(self.bucket.versions(name).try_next().await)?
+                    || is_denied(self.delete_version(name, version).await)?
+                {
+                    support.lacking_permissions.push(TO_FREE_SPACE);
+                }
+            }
         }
-        let (name, version) = PROBE;
-        let is_kept = is_denied(self.bucket.versions(name).try_next().await)?
-            || is_denied(self.delete_version(name, version).await)?;
-        Ok(is_kept.then_some(TO_FREE_SPACE))
+        Ok(())
     }
 
     /// Whether a file can be read, but not by the id of its current version. Some servers, among them Cairn, check
