@@ -21,7 +21,9 @@ pub(crate) async fn serve(schedule: &Schedule, call: BackupCall) -> Bytes {
         }
         BackupCall::Resume => encode(&resume(schedule).await),
         BackupCall::Request { verifies } => encode(&schedule.request(verifies).await),
-        BackupCall::Browse(request) => encode(&schedule.partial.list(site, request).await),
+        BackupCall::Browse(request) => {
+            encode(&promptly(schedule.partial.list(site, request)).await)
+        }
         BackupCall::RestoreStep(request) => encode(&schedule.partial.step(site, *request).await),
         BackupCall::Drill(request) => {
             encode(&schedule.drills.step(site, &schedule.lookout, request).await)

@@ -96,8 +96,11 @@ impl PartialRestores {
         Box::pin(async move {
             let StepRequest { restore, position } = request;
             let Some(position) = position else {
-                let point = self.open(site, restore.point.as_deref()).await?;
-                return plan::first_step(&self.store, site, &point, &restore).await;
+                return cairn_s3_client::promptly(async {
+                    let point = self.open(site, restore.point.as_deref()).await?;
+                    plan::first_step(&self.store, site, &point, &restore).await
+                })
+                .await;
             };
             let number = position.plan.point.to_string();
             let point = self.open(site, Some(&number)).await?;

@@ -10,7 +10,7 @@ mod transition;
 use std::collections::BTreeSet;
 
 use cairn_s3::compatibility::Compatibility;
-use cairn_s3_client::{Client, Request};
+use cairn_s3_client::{Client, Request, promptly};
 use cairn_types::name::BucketName;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -48,13 +48,13 @@ impl Control {
     /// # Errors
     /// The source is malformed, unreachable or this cluster, or its buckets cannot be listed.
     pub fn plan(&self, request: PlanRequest) -> BoxFuture<'_, Result<Plan, ImportError>> {
-        Box::pin(async move {
+        Box::pin(promptly(async move {
             let (server, names) = self.open(&request.source, &request.buckets).await?;
             let plans = stream::iter(names).map(|bucket| self.plan_bucket(&server, bucket));
             Ok(Plan {
                 buckets: plans.buffered(CONCURRENCY).collect().await,
             })
-        })
+        }))
     }
 
     /// Counts and checks one page of a bucket's versions. Changes nothing.
@@ -62,13 +62,13 @@ impl Control {
     /// # Errors
     /// The source is malformed or unreachable, or rejects the listing.
     pub fn survey(request: SurveyRequest) -> BoxFuture<'static, Result<Survey, ImportError>> {
-        Box::pin(async move {
+        Box::pin(promptly(async move {
             let server = request.source.connect().await?;
             let bucket = parse(&request.bucket)?;
             server
                 .survey(bucket.as_str(), &request.after, request.is_thorough)
                 .await
-        })
+        }))
     }
 
     /// Starts imports, and changes the keys and limits of running ones.
@@ -76,12 +76,12 @@ impl Control {
     /// # Errors
     /// As for [`Self::plan`], or the secret cannot be encrypted.
     pub fn start(&self, request: StartRequest) -> BoxFuture<'_, Result<Imports, ImportError>> {
-        Box::pin(async move {
+        Box::pin(promptly(async move {
             let (server, names) = self.open(&request.source, &request.buckets).await?;
             let source = request.source.seal(&self.importer.keys).await?;
             let start = |bucket| self.start_bucket(bucket, &server, &source, &request);
             Ok(for_each(names, start).await)
-        })
+        }))
     }
 
     /// Returns the state of imports. Sends no request to a source.
@@ -115,7 +115,7 @@ impl Control {
     /// # Errors
     /// The request selects no bucket, or the buckets cannot be listed.
     pub fn change(&self, request: ChangeRequest) -> BoxFuture<'_, Result<Imports, ImportError>> {
-        Box::pin(async move {
+        Box::pin(promptly(async move {
             let ChangeRequest { buckets, action } = request;
             if matches!(action, Action::Cancel | Action::Abandon) && buckets.is_empty() {
                 return refuse("name each bucket whose import is to be given up");
@@ -146,7 +146,7 @@ impl Control {
             imports.refused.extend(left_behind.refused);
             imports.warnings = left_behind.warnings;
             Ok(imports)
-        })
+        }))
     }
 
     /// Refuses the buckets at the sources of running imports that are not among `imported`, and warns of each source
@@ -209,7 +209,7 @@ impl Control {
     /// Fails if the source is down, or if its response to `request` names this cluster's root user as the owner.
     /// Addresses cannot show that, because of proxies and load balancers.
     async fn require_foreign(&self, server: &Server, request: Request) -> Result<(), ImportError> {
-        match cairn_s3_client::promptly(server.client().send(request)).await {
+        match server.client().send(request).await {
             Ok(response) if response.field("ID").as_ref() == Some(&self.root_id) => {
                 refuse("the source is this cluster itself: give the URL of the other server")
             }
