@@ -67,8 +67,12 @@ impl RootCredentials {
 
     /// Like `is_well_known`, for the keys of any user.
     pub fn is_well_known_pair(access_key: &str, secret_key: &str) -> bool {
-        (access_key == DEV_KEY || OTHER_DEFAULT_KEYS.contains(&access_key))
-            && secret_key == access_key
+        secret_key == access_key && Self::well_known_keys().any(|key| key == access_key)
+    }
+
+    /// Returns the published defaults. Each is both an access key and its secret key.
+    pub fn well_known_keys() -> impl Iterator<Item = &'static str> {
+        OTHER_DEFAULT_KEYS.into_iter().chain([DEV_KEY])
     }
 
     /// Whether no variable, option or file has set this pair.

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use cairn_admin::Authenticate;
+use cairn_admin::{Authenticate, storage_keys};
 use cairn_admin_api::ErrorCode;
 use cairn_admin_api::bodies::ErrorResponse;
 use cairn_config::RootCredentials;
@@ -51,10 +51,7 @@ pub fn root_check(
         let is_well_known = Cell::new(false);
         let verified = authenticator.verify(parts, &query, clock.now(), |key: &str| {
             let credential = root_credential(key)?;
-            is_well_known.set(RootCredentials::is_well_known_pair(
-                key,
-                credential.secret.expose(),
-            ));
+            is_well_known.set(is_guessable(key, credential.secret.expose()));
             Some(credential)
         });
         // Presigned URLs are refused: a leaked URL must not grant admin access.
@@ -72,6 +69,15 @@ pub fn root_check(
     })
 }
 
+/// Whether a pair is well known, or the storage keys of such a pair.
+fn is_guessable(access_key: &str, secret_key: &str) -> bool {
+    if access_key == storage_keys::ACCESS_KEY {
+        return RootCredentials::well_known_keys()
+            .any(|root| storage_keys::secret_key(root) == secret_key);
+    }
+    RootCredentials::is_well_known_pair(access_key, secret_key)
+}
+
 /// Returns the admin API's error for a request whose signature has not been accepted.
 fn denial(error: &S3Error) -> ErrorResponse {
     let code = match error.code() {
@@ -86,4 +92,18 @@ fn denial(error: &S3Error) -> ErrorResponse {
 pub fn key_pair(credentials: &RootCredentials) -> (String, SecretKey) {
     let secret_key = SecretKey::new(credentials.secret_key.expose());
     (credentials.access_key.clone(), secret_key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn storage_keys_are_as_guessable_as_their_root_keys() {
+        for (root, expected) in [("minioadmin", true), ("a-long-secret", false)] {
+            assert_eq!(is_guessable(root, root), expected);
+            let derived = storage_keys::secret_key(root);
+            assert_eq!(is_guessable(storage_keys::ACCESS_KEY, &derived), expected);
+        }
+    }
 }
