@@ -29,6 +29,14 @@ def volumes(release: Release) -> dict[str, tuple[int, int, str, str | None]]:
     return found
 
 
+# The changelog names these Secrets.
+RIGHTS_ON_NEW_SECRETS = {
+    ("get", "secrets", "cairn-metrics"),
+    ("get", "secrets", "cairn-storage-keys"),
+    ("patch", "secrets", "cairn-storage-keys"),
+}
+
+
 def rights(release: Release) -> set[tuple[str, str, str]]:
     """Returns the verb, resource and name of all that the roles grant, and that a deployer must therefore have."""
     rules = [rule for role in release.of_kind("Role", "ClusterRole") for rule in role["rules"]]
@@ -152,7 +160,7 @@ class Upgrades(Case):
                 self.setUp()
                 released = self.install_released(values, commit)
                 claims = json.dumps(self.objects["persistentvolumeclaims"])
-                self.assertLessEqual(rights(self.upgrade(values)), rights(released))
+                self.assertLessEqual(rights(self.upgrade(values)), rights(released) | RIGHTS_ON_NEW_SECRETS)
                 self.assertEqual(json.dumps(self.objects["persistentvolumeclaims"]), claims)
 
     def test_defaults_that_have_changed_stop_the_upgrade_until_the_named_values_are_set(self) -> None:
@@ -162,7 +170,7 @@ class Upgrades(Case):
         values |= {"meta": {"storageClass": "-"}, "storage": {"storageClass": "-"}}
         self.assert_refused(values, "Set storage.size to 10Gi")
         values["storage"]["size"] = "10Gi"
-        self.assertLessEqual(rights(self.upgrade(values)), rights(released))
+        self.assertLessEqual(rights(self.upgrade(values)), rights(released) | RIGHTS_ON_NEW_SECRETS)
         self.assertEqual(self.sizes(), {"10Gi"})
 
     def test_a_larger_size_enlarges_all_claims_or_none_and_reaches_new_pods(self) -> None:
