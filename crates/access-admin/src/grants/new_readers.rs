@@ -9,9 +9,10 @@ mod side;
 use cairn_admin_api::ChangeError;
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_identity::Directory;
+use cairn_policy::Identity;
 use cairn_policy::policy::Bound;
-use cairn_policy::{CanonicalId, Identity};
 use cairn_types::name::ObjectKey;
+use cairn_types::settings::ObjectSettings;
 use futures::future::BoxFuture;
 
 use super::{Grants, Holder};
@@ -29,6 +30,8 @@ pub struct FileLocation<'a> {
     pub path: &'a str,
     /// Users and roles with their policies and grants.
     pub directory: &'a Directory,
+    /// Whether files may have owners and ACLs of their own here.
+    pub has_object_acls: bool,
 }
 
 /// Names of the senders who are not cleared.
@@ -36,7 +39,7 @@ pub struct FileLocation<'a> {
 pub struct NewReaders {
     /// Senders who gain the right to read a file.
     pub certain: Vec<String>,
-    /// Senders who may gain it, depending on conditions, sessions, the owners of objects, or who assumes a role.
+    /// Senders who may gain it, depending on conditions, sessions, the right to change an ACL, or who assumes a role.
     pub uncertain: Vec<String>,
 }
 
@@ -44,8 +47,6 @@ pub struct NewReaders {
 pub struct ReaderComparison {
     former: Side,
     present: Side,
-    /// Former owner of the bucket, if a file of somebody else might lose its owner, and so come under the bucket's rules.
-    former_owner: Option<CanonicalId>,
     undecided: Vec<Sender>,
     readers: NewReaders,
 }
@@ -57,6 +58,8 @@ struct Sender {
     present: Option<Reader>,
     /// Whether this is a role that others may assume than before.
     is_opened_role: bool,
+    /// Whether the sender is cleared for all files that have no owner or ACL of their own.
+    is_cleared_for_plain_files: bool,
 }
 
 /// User or role that exists now.
@@ -85,7 +88,6 @@ impl Grants {
             let present = Side::new(&*self.source, after, Bound::Upper).await?;
             let is_same_location = present.is_like(&former);
             let mut comparison = ReaderComparison {
-                former_owner: former.owner_with_acls().filter(|_| !is_same_location),
                 former,
                 present,
                 undecided: Vec::new(),
@@ -97,6 +99,7 @@ impl Grants {
                     former: None,
                     present: None,
                     is_opened_role: false,
+                    is_cleared_for_plain_files: false,
                 });
             }
             let members = self.members(before.directory, after.directory).await?;
@@ -115,6 +118,7 @@ impl Grants {
                         .map(|(holder, identity)| comparison.former.reader(*holder, identity)),
                     present: Some(comparison.present.reader(member.holder, &member.present)),
                     is_opened_role: is_opened && member.former.is_some(),
+                    is_cleared_for_plain_files: false,
                 };
                 comparison.add(sender);
             }
@@ -154,32 +158,35 @@ impl ReaderComparison {
         self.undecided.is_empty()
     }
 
-    /// Compares the readers of one file, given its former key and the owner that was stored with it.
+    /// Compares the readers of one file, given its former key, and its owner, ACL and tags at both times.
     pub fn examine<'a>(
         &'a mut self,
         former_key: &'a ObjectKey,
-        owner: Option<&'a CanonicalId>,
+        before: &'a ObjectSettings,
+        after: &'a ObjectSettings,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             // A file without a valid new key is not restored.
             let Some(key) = self.present.counterpart(&self.former, former_key) else {
                 return;
             };
-            let owners = owner.zip(self.former_owner.as_ref());
-            let is_foreign = owners.is_some_and(|(of_file, of_bucket)| of_file != of_bucket);
+            let former_file = self.former.file(former_key, before);
+            let file = self.present.file(&key, after);
+            let is_plain = former_file.is_plain() && file.is_plain();
             for sender in std::mem::take(&mut self.undecided) {
                 tokio::task::coop::consume_budget().await;
                 let former = sender.former.as_ref();
                 let present = sender.present.as_ref();
-                if !self.present.bound_allows(present, &key)
-                    || (!is_foreign && self.former.bound_allows(former, former_key))
+                if (is_plain && sender.is_cleared_for_plain_files)
+                    || !self.present.bound_allows(present, &file)
+                    || self.former.bound_allows(former, &former_file)
                 {
                     self.undecided.push(sender);
                     continue;
                 }
                 let is_certain = !sender.is_opened_role
-                    && self.present.allows(present, &key)
-                    && !self.former.allows(former, former_key);
+                    && self.present.allows(present, &file)
+                    && !self.former.allows(former, &former_file);
                 let is_everybody = present.is_none();
                 if is_certain {
                     self.readers.certain.push(sender.name);
@@ -199,11 +206,15 @@ impl ReaderComparison {
         self.readers
     }
 
-    /// Adds a sender, unless it can read none of the files now, or could read all of them before.
-    fn add(&mut self, sender: Sender) {
-        let could_read_all = self.former_owner.is_none()
-            && self.former.bound_for_all(sender.former.as_ref()) == Some(true);
-        if !could_read_all && self.present.bound_for_all(sender.present.as_ref()) != Some(false) {
+    /// Adds a sender, unless it can read none of the files now, or could read all of them before. The rules of a bucket
+    /// prove neither where files have owners and ACLs of their own.
+    fn add(&mut self, mut sender: Sender) {
+        let could_read_all = self.former.bound_for_all(sender.former.as_ref()) == Some(true);
+        let reads_none = self.present.bound_for_all(sender.present.as_ref()) == Some(false);
+        sender.is_cleared_for_plain_files = could_read_all || reads_none;
+        let is_cleared = (could_read_all && !self.former.has_object_acls)
+            || (reads_none && !self.present.has_object_acls);
+        if !is_cleared {
             self.undecided.push(sender);
         }
     }

@@ -40,9 +40,14 @@ pub(super) struct Destination {
     pub(super) sealer: Sealer,
     pub(super) store: RunningStore,
     settings: BucketSettings,
+    access: RestoredAccess,
+}
+
+/// Rule for the owners and ACLs of copies. The guard against new readers applies it too.
+pub(super) struct RestoredAccess {
     /// Whether objects get their owners and ACLs back. That takes their own names in a bucket of the same owner,
     /// which has not lost its policy, and in which ACLs were and are in effect.
-    has_old_access: bool,
+    pub(super) has_old_access: bool,
     /// Block of the present bucket, which also rejects the public ACLs that the saved bucket ignored.
     public_access: PublicAccessBlock,
 }
@@ -85,24 +90,15 @@ impl Destination {
                 return Err(ChangeError::Refused(reason));
             }
         };
-        let former = saved.settings().await?;
-        let mut public_access = public_access_of(&settings)?;
-        public_access.block_public_acls |= public_access_of(&former)?.ignore_public_acls;
-        let keeps_acls = has_acls(&former)? && has_acls(&settings)?;
+        let access = RestoredAccess::new(saved, plan, &owner, &settings).await?;
         let encryption = parse(&settings, DocumentKind::Encryption, parse_encryption)?;
-        let has_lost_policy = lacks_policy(&former, &settings);
         Ok(Self {
             bucket,
             engine,
             sealer: Sealer::new(store.identities.keys(), encryption.unwrap_or_default()),
             store: store.clone(),
             settings,
-            has_old_access: name == saved.entry.name
-                && plan.to_path == plan.from_path
-                && owner == saved.entry.owner
-                && !has_lost_policy
-                && keeps_acls,
-            public_access,
+            access,
         })
     }
 
@@ -144,7 +140,7 @@ impl Destination {
 
     /// Returns the owner of a restored object or delete marker.
     pub(super) fn owner(&self, saved: Option<&CanonicalId>) -> Option<CanonicalId> {
-        saved.filter(|_| self.has_old_access).cloned()
+        self.access.owner(saved)
     }
 
     /// Returns the headers and settings of a copy, without its encryption.
@@ -161,13 +157,9 @@ impl Destination {
             retention: old.lock.retention.filter(|one| one.is_in_force(now, false)),
             legal_hold: old.lock.legal_hold.filter(|hold| *hold == LegalHold::On),
         });
-        let acl = old.acl.clone().filter(|_| self.has_old_access);
         let settings = ObjectSettings {
-            owner: self.owner(old.owner.as_ref()),
-            acl: acl.filter(|acl| self.public_access.check_acl(acl).is_ok()),
-            tags: old.tags.clone(),
             lock: lock.unwrap_or_default(),
-            replication: None,
+            ..self.access.settings(old)
         };
         ObjectMetadata {
             headers,
@@ -203,7 +195,46 @@ impl Destination {
     }
 }
 
-fn has_acls(settings: &BucketSettings) -> Result<bool, ChangeError> {
+impl RestoredAccess {
+    /// Returns the rule for a destination with this owner and these settings.
+    pub(super) async fn new(
+        saved: &SavedBucket<'_>,
+        plan: &Plan,
+        owner: &str,
+        settings: &BucketSettings,
+    ) -> Result<Self, ChangeError> {
+        let former = saved.settings().await?;
+        let mut public_access = public_access_of(settings)?;
+        public_access.block_public_acls |= public_access_of(&former)?.ignore_public_acls;
+        let keeps_acls = has_acls(&former)? && has_acls(settings)?;
+        Ok(Self {
+            has_old_access: plan.to_bucket == saved.entry.name.as_str()
+                && plan.to_path == plan.from_path
+                && owner == saved.entry.owner
+                && !lacks_policy(&former, settings)
+                && keeps_acls,
+            public_access,
+        })
+    }
+
+    /// Returns the settings of a copy that decide about its readers: the owner, the ACL and the tags.
+    pub(super) fn settings(&self, saved: &ObjectSettings) -> ObjectSettings {
+        let acl = saved.acl.clone().filter(|_| self.has_old_access);
+        ObjectSettings {
+            owner: self.owner(saved.owner.as_ref()),
+            acl: acl.filter(|acl| self.public_access.check_acl(acl).is_ok()),
+            tags: saved.tags.clone(),
+            ..ObjectSettings::default()
+        }
+    }
+
+    fn owner(&self, saved: Option<&CanonicalId>) -> Option<CanonicalId> {
+        saved.filter(|_| self.has_old_access).cloned()
+    }
+}
+
+/// Whether the owners and ACLs of a bucket's objects are in effect.
+pub(super) fn has_acls(settings: &BucketSettings) -> Result<bool, ChangeError> {
     let kind = DocumentKind::OwnershipControls;
     let ownership = parse(settings, kind, parse_ownership_controls)?;
     Ok(ownership.is_none_or(Ownership::has_acls))

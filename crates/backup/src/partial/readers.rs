@@ -12,8 +12,9 @@ use cairn_admin_api::units::listed;
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_s3::replication::{Configuration, Rule};
 use cairn_s3::xml::replication::parse_replication;
-use cairn_types::settings::{BucketSettings, DocumentKind};
+use cairn_types::settings::{BucketSettings, DocumentKind, ObjectSettings};
 
+use super::destination::{RestoredAccess, has_acls};
 use super::saved::{Entry, PAGE_LEN_MAX, SavedBucket};
 use super::store::RunningStore;
 
@@ -51,13 +52,15 @@ pub(super) async fn check(
     }
     // Naming a bucket consents to its owner. But all IAM users of the default account create buckets as the root user.
     let trusted_owner = (has_other_owner && !is_root).then_some(owner);
+    let access = RestoredAccess::new(saved, plan, owner, &destination.settings).await?;
     let after = FileLocation {
         bucket: destination,
         path: &plan.to_path,
         directory: &directory,
+        has_object_acls: access.has_old_access,
     };
     let mut concerns = Vec::new();
-    match Box::pin(compare(store, saved, plan, after, trusted_owner)).await {
+    match Box::pin(compare(store, saved, plan, after, &access, trusted_owner)).await {
         Ok(readers) => concerns.extend(reader_concerns(name, &readers)),
         Err(ChangeError::Refused(reason)) => concerns.push(format!(
             "it is not known who gains access to these files in {name}, because {reason}"
@@ -160,6 +163,7 @@ async fn compare(
     saved: &SavedBucket<'_>,
     plan: &Plan,
     after: FileLocation<'_>,
+    access: &RestoredAccess,
     trusted_owner: Option<&str>,
 ) -> Result<NewReaders, ChangeError> {
     let bucket = BucketWithSettings {
@@ -171,10 +175,11 @@ async fn compare(
         bucket: &bucket,
         path: &plan.from_path,
         directory: &directory,
+        has_object_acls: has_acls(&bucket.settings)?,
     };
     let comparing = async {
         let comparison = store.grants.compare_readers(before, after, trusted_owner);
-        examine_files(comparison.await?, saved, plan).await
+        examine_files(comparison.await?, saved, plan, access).await
     };
     let compared = tokio::time::timeout(COMPARISON_TIMEOUT, comparing).await;
     compared.map_err(|_| {
@@ -182,11 +187,12 @@ async fn compare(
     })?
 }
 
-/// Passes the keys of the plan's files to a comparison, until that is decided.
+/// Passes the plan's files to a comparison, until that is decided.
 async fn examine_files(
     mut comparison: ReaderComparison,
     saved: &SavedBucket<'_>,
     plan: &Plan,
+    access: &RestoredAccess,
 ) -> Result<NewReaders, ChangeError> {
     let mut cursor = Cursor::default();
     while !comparison.is_decided() {
@@ -200,7 +206,9 @@ async fn examine_files(
             .await?;
         let is_selected = |entry: &&Entry| !plan.is_file || entry.key.as_str() == plan.from_path;
         for entry in entries.iter().filter(is_selected) {
-            comparison.examine(&entry.key, entry.owner.as_ref()).await;
+            let before = saved_settings(saved, entry, access).await?;
+            let after = access.settings(&before);
+            comparison.examine(&entry.key, &before, &after).await;
         }
         let Some(last) = entries.last().filter(|last| has_more && is_selected(last)) else {
             break;
@@ -209,6 +217,21 @@ async fn examine_files(
         cursor.after_version = last.version.map(|id| id.with_foreign(None).to_string());
     }
     Ok(comparison.finish())
+}
+
+/// Returns the settings of a file in the point. A listing lacks them, so they are read only if they can hide a new
+/// reader: the ACL comes back, or the file had another owner than its bucket.
+async fn saved_settings(
+    saved: &SavedBucket<'_>,
+    entry: &Entry,
+    access: &RestoredAccess,
+) -> Result<ObjectSettings, ChangeError> {
+    let owner = entry.owner.as_ref();
+    let is_foreign = owner.is_some_and(|owner| owner.as_str() != saved.entry.owner);
+    if entry.len.is_none() || !(access.has_old_access || is_foreign) {
+        return Ok(ObjectSettings::default());
+    }
+    Ok(saved.version(entry).await?.settings)
 }
 
 fn reader_concerns(bucket: &str, readers: &NewReaders) -> Vec<String> {
@@ -222,7 +245,7 @@ fn reader_concerns(bucket: &str, readers: &NewReaders) -> Vec<String> {
     if !readers.uncertain.is_empty() {
         concerns.push(format!(
             "it is not known who gains access to these files in {bucket}, because the rules for {} differ from those \
-             at the time of the backup, and depend on conditions, sessions, owners of objects, or the trust of a role",
+             at the time of the backup, and depend on conditions, sessions, ACLs, or the trust of a role",
             listed(&readers.uncertain)
         ));
     }

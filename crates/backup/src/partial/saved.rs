@@ -321,15 +321,15 @@ impl SavedBucket<'_> {
     }
 
     /// Returns the whole record of an entry that is not a delete marker.
-    pub(super) async fn version(&self, entry: &Entry) -> Result<ObjectVersion, Failure> {
+    pub(super) async fn version(&self, entry: &Entry) -> Result<ObjectVersion, ChangeError> {
         let query = DataQuery::Object {
             bucket: self.entry.bucket,
             key: entry.key.clone(),
             version: entry.version.map(NamedVersion::Id),
         };
-        match self.query(query).await.map_err(Failure::Stop)? {
+        match self.query(query).await? {
             DataView::Object(version) => Ok(*version),
-            _ => Err(Failure::Stop(inconsistent())),
+            _ => Err(inconsistent()),
         }
     }
 
@@ -352,7 +352,7 @@ impl SavedBucket<'_> {
                 from: next.number,
                 limit: PAGE_LEN_MAX,
             };
-            match self.query(query).await.map_err(Failure::Stop)? {
+            match self.query(query).await? {
                 DataView::PartContents(page) if !page.is_empty() => bodies.extend(page),
                 _ => return Err(Failure::Stop(inconsistent())),
             }

@@ -1,10 +1,12 @@
 //! Decisions about reading in the former or in the present location of some files.
 
 use cairn_admin_api::ChangeError;
+use cairn_policy::acl::{Acl, Permission};
 use cairn_policy::authorization::{BucketFacts, ObjectFacts, Request};
 use cairn_policy::policy::{Bound, Policy};
 use cairn_policy::{Action, CanonicalId, Identity};
 use cairn_types::name::{BucketName, ObjectKey};
+use cairn_types::settings::ObjectSettings;
 
 use super::FileLocation;
 use crate::grants::probe::{Probe, UsualConditions};
@@ -17,6 +19,18 @@ pub(super) struct Side {
     bound: Bound,
     rules: BoundedRules,
     conditions: UsualConditions,
+    /// Whether files may have owners and ACLs of their own.
+    pub(super) has_object_acls: bool,
+}
+
+/// File on one side.
+pub(super) struct File<'a> {
+    key: &'a ObjectKey,
+    owner: CanonicalId,
+    acl: Acl,
+    bounded_acl: Acl,
+    tags: Vec<(String, String)>,
+    is_plain: bool,
 }
 
 /// User or role on one side.
@@ -33,6 +47,12 @@ struct BoundedRules {
     policy: Option<Policy>,
 }
 
+/// Rules of a bucket, with the attributes of one file.
+struct FileRules<'a> {
+    bucket: &'a dyn Rules,
+    object: ObjectFacts<'a>,
+}
+
 impl Side {
     pub(super) async fn new(
         source: &dyn RuleSource,
@@ -47,6 +67,7 @@ impl Side {
             bound,
             rules: BoundedRules { exact, policy },
             conditions: UsualConditions::new(source)?,
+            has_object_acls: location.has_object_acls,
         })
     }
 
@@ -69,15 +90,28 @@ impl Side {
         let own = self.rules.exact.bucket();
         let others = other.rules.exact.bucket();
         (&self.bucket, &self.path) == (&other.bucket, &other.path)
+            && self.has_object_acls == other.has_object_acls
             && (own.owner, own.tenant, own.tags) == (others.owner, others.tenant, others.tags)
             && (own.policy, own.acl) == (others.policy, others.acl)
             && (own.ownership, own.public_access) == (others.ownership, others.public_access)
     }
 
-    /// Returns the bucket's owner if objects can have other owners, who alone decide about their readers.
-    pub(super) fn owner_with_acls(&self) -> Option<CanonicalId> {
-        let bucket = self.rules.exact.bucket();
-        bucket.ownership.has_acls().then(|| bucket.owner.clone())
+    /// Returns a file with the owner and the ACL that count for it, also if its settings name none.
+    pub(super) fn file<'a>(&self, key: &'a ObjectKey, settings: &ObjectSettings) -> File<'a> {
+        let bucket_owner = self.rules.exact.bucket().owner;
+        let owner = settings.owning_account().unwrap_or(bucket_owner);
+        let acl = settings.acl.clone().unwrap_or_else(|| Acl::private(owner));
+        let tags = settings.tags.iter();
+        File {
+            key,
+            owner: owner.clone(),
+            is_plain: owner == bucket_owner && !acl.grants_to_others(owner),
+            bounded_acl: bounded_acl(&acl, self.bound),
+            acl,
+            tags: tags
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .collect(),
+        }
     }
 
     /// Returns the key that a file of the `former` side has here.
@@ -86,19 +120,21 @@ impl Side {
         ObjectKey::parse(&format!("{}{rest}", self.path)).ok()
     }
 
-    /// Whether the exact rules allow an ordinary request to read a key.
-    pub(super) fn allows(&self, reader: Option<&Reader>, key: &ObjectKey) -> bool {
+    /// Whether the exact rules allow an ordinary request to read a file.
+    pub(super) fn allows(&self, reader: Option<&Reader>, file: &File<'_>) -> bool {
         let identity = reader.map(|reader| &reader.exact);
-        self.probe(&*self.rules.exact, identity).may_read(key)
+        let rules = file.rules(&*self.rules.exact, &file.acl);
+        self.probe(&rules, identity).may_read(file.key)
     }
 
-    /// Whether the bound allows reading a key.
-    pub(super) fn bound_allows(&self, reader: Option<&Reader>, key: &ObjectKey) -> bool {
+    /// Whether the bound allows reading a file.
+    pub(super) fn bound_allows(&self, reader: Option<&Reader>, file: &File<'_>) -> bool {
         let identity = reader.map(|reader| &reader.bounded);
-        self.probe(&self.rules, identity).may_read(key)
+        let rules = file.rules(&self.rules, &file.bounded_acl);
+        self.probe(&rules, identity).may_read(file.key)
     }
 
-    /// Returns the decision of the bound for all keys; `None` if a policy or a grant distinguishes between keys.
+    /// Returns the decision of the bound for all plain files; `None` if a policy or a grant distinguishes between keys.
     pub(super) fn bound_for_all(&self, reader: Option<&Reader>) -> Option<bool> {
         let probe = self.probe(&self.rules, reader.map(|reader| &reader.bounded));
         let keys = probe.keys();
@@ -116,6 +152,47 @@ impl Side {
             identity,
             with_own: true,
         }
+    }
+}
+
+impl File<'_> {
+    /// Whether the file belongs to the bucket's owner, and its ACL grants nothing to others.
+    pub(super) const fn is_plain(&self) -> bool {
+        self.is_plain
+    }
+
+    fn rules<'a>(&'a self, bucket: &'a dyn Rules, acl: &'a Acl) -> FileRules<'a> {
+        let object = ObjectFacts {
+            owner: &self.owner,
+            acl,
+            tags: &self.tags,
+        };
+        FileRules { bucket, object }
+    }
+}
+
+/// Returns one bound of an ACL. A grantee who may change the ACL might add the right to read.
+fn bounded_acl(acl: &Acl, bound: Bound) -> Acl {
+    let mut grants = acl.grants().to_vec();
+    for grant in &mut grants {
+        if bound == Bound::Upper && grant.permission == Permission::WriteAcp {
+            grant.permission = Permission::FullControl;
+        }
+    }
+    Acl::new(grants).expect("as many grants as in a valid ACL")
+}
+
+impl Rules for FileRules<'_> {
+    fn bucket(&self) -> BucketFacts<'_> {
+        self.bucket.bucket()
+    }
+
+    fn object(&self, _: Action) -> Option<ObjectFacts<'_>> {
+        Some(self.object)
+    }
+
+    fn key_obstacle(&self, request: &Request<'_>) -> Option<String> {
+        self.bucket.key_obstacle(request)
     }
 }
 

@@ -142,6 +142,46 @@ fn change_that_the_guard_cannot_clear_stops_a_restore() {
     assert_refused(&server, "chain", "the rules for role chain");
 }
 
+#[test]
+fn acl_or_owner_that_comes_back_with_a_file_counts_for_its_readers() {
+    let (_scratch, options) = with_backup(1);
+    let server = Server::start(&options);
+    let root = server.root();
+    let bo = server.add_standalone_user("bo");
+    let creation = Request::new("PUT", "/files").header("x-amz-object-ownership", "ObjectWriter");
+    root.send(creation.header("x-amz-grant-write", "id=bo"))
+        .ok();
+    let put = |key| Request::key("PUT", "files", key).body("1");
+    for (key, header, value) in [
+        ("private", "x-amz-acl", "private"),
+        ("public", "x-amz-acl", "public-read"),
+        ("signed", "x-amz-acl", "authenticated-read"),
+        ("named", "x-amz-grant-read", "id=bo"),
+        ("editable", "x-amz-grant-write-acp", "id=bo"),
+    ] {
+        root.send(put(key).header(header, value)).ok();
+    }
+    bo.send(put("owned")).ok();
+    run(&server, "user set bo --suspended true", 0);
+    run(&server, "backup now --wait", 0);
+    run(&server, "backup restore files", 0);
+
+    drop(server.add_standalone_user("cy"));
+    assert_refused(&server, "files", "readable for cy,");
+    for harmless in [
+        "files/private",
+        "files/public",
+        "files/named",
+        "files/signed --to files/old",
+    ] {
+        run(&server, &format!("backup restore {harmless}"), 0);
+    }
+    run(&server, "user set bo --suspended false", 0);
+    assert_refused(&server, "files/named", "readable for bo,");
+    assert_refused(&server, "files/owned", "readable for bo,");
+    assert_refused(&server, "files/editable", "the rules for bo differ");
+}
+
 /// Returns a bucket policy that lets everybody read the keys of a pattern.
 fn public(pattern: &str) -> String {
     let reading = statement("Allow", "s3:GetObject", &format!("arn:aws:s3:::{pattern}"));
