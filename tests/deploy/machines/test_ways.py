@@ -1,6 +1,9 @@
 """Checks the choices of `cairn-cluster recover`, which need no machines."""
 
+import fcntl
+import itertools
 import json
+import os
 import subprocess
 import tempfile
 import unittest
@@ -24,7 +27,7 @@ class Ways(unittest.TestCase):
             "works none from stopped majority some": "ending",
             "works none point running majority some": "backup",
             "unreadable none none running majority some": "ending",
-            "unreadable none from running majority some": "backup",
+            "unreadable none from running majority some": "ending",
             "down none from stopped majority some": "start",
             "down none none running majority some": "report",
             "down none from running majority none": "report",
@@ -35,15 +38,41 @@ class Ways(unittest.TestCase):
             "empty restored none running majority some": "resume",
             "down none from stopped minority some": "compare",
             "down none none stopped minority none": "backup",
-            "down none none stopped majority none": "backup",
+            "down none from stopped majority none": "start",
+            "down none point stopped majority none": "backup",
+            "unreadable none point running majority some": "backup",
             "down begun point stopped minority none": "resume",
-            "down restored none running majority some": "resume",
+            "down restored none running majority some": "report",
+            "down begun none stopped majority some": "start",
+            "down begun point stopped majority some": "resume",
             "works begun none running majority some": "ending",
             "down ready point stopped minority none": "start",
             "works ready point running majority some": "ending",
             "down ready none running majority some": "report",
         }.items():
             self.assertEqual(call("choose_way", *facts.split()), way, facts)
+
+    def test_only_a_named_point_replaces_an_intact_majority_whatever_the_other_facts(self) -> None:
+        product = list(
+            itertools.product(
+                ("works", "unreadable", "empty", "down"),
+                ("none", "begun", "restored", "ready"),
+                ("none", "from", "point"),
+                ("running", "stopped"),
+                ("majority", "minority"),
+                ("some", "none"),
+            )
+        )
+        ways = call("eval", "; ".join(f"choose_way {' '.join(facts)}" for facts in product)).split()
+        for facts, way in zip(product, ways, strict=True):
+            cluster, stage, wish, _, metadata, _ = facts
+            is_intact = cluster in {"works", "unreadable"} or (cluster, metadata) == ("down", "majority")
+            if is_intact and wish != "point":
+                self.assertIn(way, ("ending", "start", "report"), facts)
+            elif cluster in {"down", "empty"} and stage in {"begun", "restored"}:
+                self.assertEqual(way, "resume", facts)
+            elif wish == "point" and stage != "ready":
+                self.assertEqual(way, "backup", facts)
 
     def test_cluster_is_down_only_if_all_nodes_keep_saying_so(self) -> None:
         for works, judgment in {
@@ -85,7 +114,7 @@ class Ways(unittest.TestCase):
             """
             self.assertEqual(call("eval", script), state, output)
 
-    def recover(self, *replicas: str) -> subprocess.CompletedProcess:
+    def recover(self, *replicas: str, plan: str = "", is_locked: bool = False) -> subprocess.CompletedProcess:
         """Runs `recover --yes` for machines that return no status. Each call that may change a machine is printed."""
         descriptions = {
             "intact": "has_metadata yes\nmembers m0 m1 m2",
@@ -98,6 +127,12 @@ class Ways(unittest.TestCase):
         directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
         (directory / "id").write_text("7d")
         (directory / "members").touch()
+        if plan:
+            (directory / "recovery").write_text(f"{plan} m0 2027-01-01T00:00:00Z - -\n")
+        if is_locked:
+            descriptor = os.open(directory, os.O_RDONLY)
+            self.addCleanup(os.close, descriptor)
+            fcntl.flock(descriptor, fcntl.LOCK_EX)
         for number, replica in enumerate(replicas):
             if replica != "deleted":
                 (directory / f"meta/m{number}").mkdir(parents=True)
@@ -121,6 +156,7 @@ class Ways(unittest.TestCase):
                 esac
             }}
             fail() {{ exit 1; }}
+            flock() {{ [ "$1" != 8 ] || exit 75; command flock "$@"; }}
             recover {directory} --yes
         """
         command = ["bash", "-euo", "pipefail", "-c", f". {WAYS}; {script}"]
@@ -141,6 +177,26 @@ class Ways(unittest.TestCase):
             self.assertEqual(result.returncode, 2, (replicas, result.stderr))
             self.assertIn("m0:\n  the cause", result.stdout, replicas)
             self.assertNotIn("changed by", result.stdout, replicas)
+
+    def test_abandoned_plan_rebuilds_no_intact_majority(self) -> None:
+        for plan in ("begun replica", "restored disks", "begun everything", "restored everything"):
+            for replica in ("intact", "stopped"):
+                result = self.recover(replica, replica, "wiped", plan=plan)
+                self.assertIn("is not continued", result.stdout, (plan, replica))
+                self.assertNotIn("changed by", result.stdout, (plan, replica))
+
+    def test_interrupted_recovery_goes_on(self) -> None:
+        for plan, replicas in (
+            ("begun replica", "stopped wiped wiped"),
+            ("restored disks", "unregistered stopped wiped"),
+            ("restored everything", "unregistered wiped wiped"),
+        ):
+            self.assertIn("changed by set_aside", self.recover(*replicas.split(), plan=plan).stdout, plan)
+
+    def test_recovery_waits_for_another_command_in_the_directory(self) -> None:
+        result = self.recover("intact", "wiped", "wiped", is_locked=True)
+        self.assertEqual(result.returncode, 75)
+        self.assertNotIn("changed by", result.stdout)
 
     def test_proven_loss_of_most_replicas_leads_to_their_comparison(self) -> None:
         for lost in ("wiped", "damaged", "unregistered", "deleted"):

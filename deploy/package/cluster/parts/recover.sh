@@ -22,6 +22,8 @@ recover() {
     # Text goes to standard error if the JSON is requested.
     exec 3>&1
     if has_flag --json; then exec 1>&2; fi
+    check_directory "$directory"
+    has_flag --list || lock_directory "$directory"
     survey_store
     if has_flag --list; then
         list_backups
@@ -30,8 +32,9 @@ recover() {
     read_plan
     judge_cluster
     way=$(choose_way "$cluster" "$stage" "$(backup_wish)" "$(roles_state)" "$(metadata_state)" "$(data_state)")
-    if [ "$way" = ending ]; then check_plan_is_done; fi
+    if [[ $way == start || $way == report ]]; then report_missing_disks; fi
     if [ "$way" = start ]; then start_stopped_roles; fi
+    if [ "$way" = ending ]; then check_plan_is_done; fi
     if [ "$way" = report ]; then report_cause; fi
     if [ "$way" = compare ]; then compare_sources; fi
     case $way in
@@ -97,7 +100,6 @@ finish() {
 # Fills `machines`, `metas` and `facts`. The `problems` matter only for a way that moves files.
 survey_store() {
     local machine key value output
-    check_directory "$directory"
     machines=() metas=() problems=() facts=()
     for machine in $(machines_of "$directory"); do
         if ! learn_about "$machine"; then
@@ -131,7 +133,12 @@ read_plan() {
 check_plan_is_done() {
     [[ $stage == restored || $stage,$source == begun,everything ]] || return 0
     echo "The recovery to the state of $until was interrupted. The cluster that runs now may be empty or outdated."
-    echo "To go on, run 'systemctl stop cairn-cluster.target' on all machines, and repeat the command."
+    if [ "$source" = everything ]; then
+        echo "To go on, repeat the command with --point $number."
+    else
+        echo "To go on, run 'systemctl stop cairn-cluster.target' on all machines, and repeat the command."
+        echo 'That rebuilds nothing while most copies of the metadata are intact.'
+    fi
     echo "If the cluster is right as it is, delete $directory/recovery."
     finish 2
 }
@@ -236,6 +243,11 @@ cluster_state() {
     fi
 }
 
+report_missing_disks() {
+    [[ $(data_state) == none && $stage != ready ]] || return 0
+    echo 'No machine has a disk with data. Mount the disks. If they are lost for good, restore the backup with --point latest.'
+}
+
 # Shows what keeps a cluster with intact metadata from working, and ends the script.
 report_cause() {
     local machine other peers
@@ -249,6 +261,9 @@ report_cause() {
         echo "$machine:"
         on "$machine" explain_outage "$machine" "${peers[@]}" </dev/null 2>&1 | sed 's/^/  /' || true
     done
+    if [[ $stage == begun || $stage == restored ]]; then
+        echo "So the unfinished recovery to the state of $until is not continued. Its plan is $directory/recovery."
+    fi
     echo 'Nothing was rebuilt. Remove the cause, and repeat the command.'
     finish 2
 }
@@ -401,7 +416,7 @@ start_stopped_roles() {
     way=ending
     if start_cluster; then return 0; fi
     survey_store
-    way=$(choose_way "$cluster" none none running "$(metadata_state)" some)
+    way=$(choose_way "$cluster" "$stage" none running "$(metadata_state)" some)
 }
 
 carry_out_plan() {

@@ -10,17 +10,21 @@
 # 4. the enabled roles: running, or stopped if any is
 # 5. the metadata nodes that may have an intact replica: majority or minority
 # 6. the disks that have data: some or none
+#
+# Only a named point replaces an intact majority. Disks without data may just not be mounted, and the plan of an earlier
+# recovery may be long abandoned. The replicas of an empty cluster are not those of the store.
 choose_way() {
     local cluster=$1 stage=$2 wish=$3 roles=$4 metadata=$5 data=$6
     case $cluster,$stage,$wish,$roles,$metadata,$data in
     *,ready,*,stopped,*,*) echo start ;;
-    down,begun,* | down,restored,* | empty,begun,* | empty,restored,*) echo resume ;;
     works,ready,* | unreadable,ready,*) echo ending ;;
-    *,point,* | unreadable,*,from,*) echo backup ;;
+    down,begun,point,* | down,restored,point,* | empty,begun,* | empty,restored,*) echo resume ;;
+    *,point,*) echo backup ;;
     works,* | unreadable,*) echo ending ;;
     down,*,running,majority,*) echo report ;;
-    *,none) echo backup ;;
     down,*,stopped,majority,*) echo start ;;
+    down,begun,* | down,restored,*) echo resume ;;
+    *,none) echo backup ;;
     *) echo compare ;;
     esac
 }
