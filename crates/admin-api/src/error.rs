@@ -40,6 +40,17 @@ impl ChangeError {
         Self::Refused(reason.to_string())
     }
 
+    /// Requires the operator's consent to a change with these consequences. Without any, does nothing.
+    ///
+    /// # Errors
+    /// `Unconfirmed`, unless `yes` is set.
+    pub fn require_consent(yes: bool, consequences: &[String]) -> Result<(), Self> {
+        if yes || consequences.is_empty() {
+            return Ok(());
+        }
+        Err(Self::Unconfirmed(consequences.to_vec()))
+    }
+
     /// Returns the code with which the admin API reports the error.
     pub const fn code(&self) -> ErrorCode {
         match self {

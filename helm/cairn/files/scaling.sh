@@ -51,7 +51,8 @@ remove_pods() {
     2) fail "${pods[*]} still hold data, and the drain goes on. Upgrade again when 'cairn admin drain --wait" \
         "${pods[*]}' has ended, or undo it with 'cairn admin drain --cancel ${pods[*]}'." ;;
     *) fail "${pods[*]} would stop, but cannot be drained for the reason above. Keep the pods. To add other" \
-        "pods or to change the image, do that in an upgrade of its own first." ;;
+        "pods or to change the image, do that in an upgrade of its own first. If the reason is less protection," \
+        "and you accept that, run 'cairn admin node drain --yes ${pods[*]}' and upgrade again." ;;
     esac
     for pod in "${pods[@]}"; do
         admin remove-node "$pod"

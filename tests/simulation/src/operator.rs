@@ -218,7 +218,7 @@ async fn remove_disk(cluster: &Cluster, node: &Node, drive: &Drive) -> Result<()
     command(
         cluster,
         "drain",
-        json!({"targets": [disk], "action": "start"}),
+        json!({"targets": [disk], "action": "start", "yes": true}),
     )
     .await?;
     let removal = json!({"disks": [disk], "is_dry_run": false, "drains_first": false});
@@ -233,7 +233,7 @@ async fn remove_disk(cluster: &Cluster, node: &Node, drive: &Drive) -> Result<()
 }
 
 async fn drain_and_remove(cluster: &Cluster, node: &Node) -> Result<()> {
-    let drain = json!({"targets": [node.name], "action": "start"});
+    let drain = json!({"targets": [node.name], "action": "start", "yes": true});
     command(cluster, "drain", drain).await?;
     remove(cluster, node).await
 }
@@ -248,7 +248,8 @@ async fn remove(cluster: &Cluster, node: &Node) -> Result<()> {
         };
         status.nodes.iter().all(|one| one.name != node.name) && status.groups.iter().all(has_left)
     };
-    command_until(cluster, "remove-node", json!({"node": node.name}), is_gone).await?;
+    let removal = json!({"node": node.name, "yes": true});
+    command_until(cluster, "remove-node", removal, is_gone).await?;
     tracing::info!("operator: switching off {}", node.name);
     node.is_removed.set(true);
     node.kill();

@@ -41,6 +41,9 @@ pub struct AddDisk {
     pub node: String,
     /// Absolute path of an empty directory on that node.
     pub path: String,
+    /// Whether the operator has agreed to the losses that [`ChangeError::Unconfirmed`] lists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub yes: bool,
 }
 
 /// Request to replace a disk.
@@ -52,6 +55,9 @@ pub struct ReplaceDisk {
     /// Directory of the new disk; `None` means that of the old one.
     #[serde(default)]
     pub path: Option<String>,
+    /// Whether the operator has agreed to the losses that [`ChangeError::Unconfirmed`] lists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub yes: bool,
 }
 
 /// Result of adding or replacing a disk.
@@ -140,6 +146,20 @@ async fn check(
     })
 }
 
+/// Fails with `Unconfirmed` for a usable directory that would be the first to share a disk with another one.
+async fn refuse_end_of_separation(
+    manager: &ClusterManager,
+    node: &StorageNode,
+    path: &str,
+    replaces: Option<DiskId>,
+) -> Result<(), ChangeError> {
+    if !ends_separation(manager, path).await {
+        return Ok(());
+    }
+    let checked = check(manager, node, path.to_owned(), replaces).await?;
+    Err(ChangeError::Unconfirmed(Vec::from_iter(checked.warning)))
+}
+
 /// Returns the end of a result, if a directory that is now in service does not seem to be on a disk of its own.
 async fn mount_warning(manager: &ClusterManager, path: &str) -> Option<String> {
     let sharing = shared_disk(manager, path).await?;
@@ -222,6 +242,9 @@ async fn find_node(
 pub(crate) async fn add(admin: &Admin, request: AddDisk) -> Result<DiskChange, ChangeError> {
     let manager = &admin.manager;
     let node = &find_node(manager, &request).await?;
+    if !request.yes {
+        refuse_end_of_separation(manager, node, &request.path, None).await?;
+    }
     let AddedDisk { disk, is_new } = bring_into_service(manager, node, &request.path, None).await?;
     let name = name_of(node);
     let path = request.path;
@@ -263,7 +286,7 @@ async fn find_replacement(
         }
         None => directory_of(old, &description, &layout).ok_or_else(|| {
             ChangeError::Refused(format!(
-                "the directory of disk {old} on {name} is unknown: name the new one with --path"
+                "the directory of disk {old} on {name} is unknown: name the new one [command line: --path]"
             ))
         })?,
     };
@@ -275,7 +298,11 @@ pub(crate) async fn replace(
     request: ReplaceDisk,
 ) -> Result<DiskChange, ChangeError> {
     let manager = &admin.manager;
+    let yes = request.yes;
     let (node, path, old) = find_replacement(manager, request).await?;
+    if !yes {
+        refuse_end_of_separation(manager, &node, &path, Some(old)).await?;
+    }
     let name = name_of(&node);
     let AddedDisk { disk, is_new } = bring_into_service(manager, &node, &path, Some(old)).await?;
     let marking = manager.maintain(MaintenanceMutation::SetDiskHealth {
@@ -336,7 +363,7 @@ async fn find_old_disk(
             node.name
         ))),
         _ => Err(ChangeError::NoSuch(format!(
-            "several disks of {} are missing: use the id of one from `cairn admin disk list`, with --path",
+            "several disks of {} are missing: name one of them, and its new directory [command line: an id from `cairn admin disk list`, and --path]",
             node.name
         ))),
     }

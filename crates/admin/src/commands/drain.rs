@@ -27,6 +27,9 @@ pub struct DrainRequest {
     pub targets: Vec<String>,
     /// Step to perform.
     pub action: DrainAction,
+    /// Whether the operator has agreed to the losses that [`ChangeError::Unconfirmed`] lists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub yes: bool,
 }
 
 /// Step of a drain.
@@ -121,6 +124,7 @@ pub(crate) async fn run(admin: &Admin, request: DrainRequest) -> Result<DrainSta
             status.done = format!("{count} can be drained: {groups} with about {size} would move");
             return Ok(status);
         }
+        ChangeError::require_consent(request.yes, &status.losses)?;
         if manager
             .try_set_draining(&outlook.layout, &disks, true, attempt)
             .await?

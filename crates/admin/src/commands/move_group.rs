@@ -34,6 +34,9 @@ pub struct MoveGroup {
     /// Whether the request is only checked.
     #[serde(default)]
     pub is_dry_run: bool,
+    /// Whether the operator has agreed to the losses that [`ChangeError::Unconfirmed`] lists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub yes: bool,
 }
 
 /// Result of a move, in the format of `--json`.
@@ -65,7 +68,9 @@ pub(crate) async fn run(admin: &Admin, request: MoveGroup) -> Result<MovedGroup,
     let all = ChosenVoters::default().of(group, &layout.topology().meta_nodes);
     let present = metadata.group(group);
     let before = present.map_or(all.len(), |view| view.voters.len());
+    let losses = Vec::from_iter(loss_of_voters(before, names.len()));
     if !request.is_dry_run {
+        ChangeError::require_consent(request.yes, &losses)?;
         let chosen: &[String] = if request.nodes.is_empty() {
             &[]
         } else {
@@ -94,7 +99,7 @@ pub(crate) async fn run(admin: &Admin, request: MoveGroup) -> Result<MovedGroup,
             names.join(", "),
             names.len() / 2 + 1
         ),
-        losses: Vec::from_iter(loss_of_voters(before, names.len())),
+        losses,
         voters: names,
         is_dry_run: request.is_dry_run,
     })

@@ -41,6 +41,17 @@ pub struct DiskRemoval {
     pub drains_first: bool,
 }
 
+/// Request to remove a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NodeRemoval {
+    /// Name or id of the node.
+    pub node: String,
+    /// Whether the operator has agreed to the losses that [`ChangeError::Unconfirmed`] lists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub yes: bool,
+}
+
 /// Request to check the removal of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

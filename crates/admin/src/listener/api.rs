@@ -37,7 +37,7 @@ pub const STATUS: &str = "/admin/v1/status";
 
 /// Path that adds a node to the cluster.
 pub const ADD_NODE: &str = "/admin/v1/add-node";
-/// Path that removes a node from the cluster.
+/// Path that takes a [`removal::NodeRemoval`], and removes the node from the cluster.
 pub const REMOVE_NODE: &str = "/admin/v1/remove-node";
 /// Path that moves the leadership of a metadata group.
 pub const TRANSFER_LEADER: &str = "/admin/v1/transfer-leader";
@@ -221,7 +221,7 @@ endpoints! {
     }
     POST, BODY_LIMIT {
         AddNode = ADD_NODE => change_cluster(admin.manager.add_node(&node(body)?)),
-        RemoveNode = REMOVE_NODE => change_cluster(admin.manager.remove_node(&node(body)?)),
+        RemoveNode = REMOVE_NODE => change_cluster(admin.manager.remove_node(read(body)?)),
         UpgradeWithout = UPGRADE_WITHOUT => change_cluster(upgrade_without::run(admin, &node(body)?)),
         TransferLeader = TRANSFER_LEADER => change_cluster(transfer_leader(admin, read(body)?)),
         EditQuota = EDIT_QUOTA => admin.access.buckets.edit_quota(&read(body)?),

@@ -21,6 +21,7 @@ use tokio::time::sleep;
 use super::find::{NodeRecord, find, find_group, find_meta};
 use super::removal::NodesToRemove;
 use super::{ClusterManager, POLL_INTERVAL, timed_out};
+use crate::commands::removal::NodeRemoval;
 use crate::manage::ChangeResult;
 
 /// Timeout for transferring a leadership.
@@ -84,10 +85,14 @@ impl ClusterManager {
     ///
     /// # Errors
     /// All kinds of `ChangeError`.
-    pub(crate) async fn remove_node(&self, name: &str) -> Result<ChangeResult, ChangeError> {
+    pub(crate) async fn remove_node(
+        &self,
+        request: NodeRemoval,
+    ) -> Result<ChangeResult, ChangeError> {
+        let name = request.node.as_str();
         let layout = self.layout().await?;
         match self.nodes_to_remove(&layout, name).await? {
-            NodesToRemove::Meta(node) => self.remove_meta(&layout, node).await,
+            NodesToRemove::Meta(node) => self.remove_meta(&layout, node, request.yes).await,
             NodesToRemove::Storage(nodes) => {
                 let name = nodes.first().map_or(name, |node| &node.name);
                 let done = self.remove_storage(&layout, name, &nodes).await?;
@@ -100,9 +105,12 @@ impl ClusterManager {
         &self,
         layout: &Layout,
         node: &MetaNode,
+        yes: bool,
     ) -> Result<ChangeResult, ChangeError> {
         let name = &node.name;
-        check_majority_without(node, &query_meta_nodes(&self.meta, layout).await)?;
+        let metadata = query_meta_nodes(&self.meta, layout).await;
+        check_majority_without(node, &metadata)?;
+        ChangeError::require_consent(yes, loss_without(node, &metadata).as_slice())?;
         self.change(RootMutation::RetireMeta { node: node.id })
             .await?;
         let is_gone = |_, view: &GroupView<'_>| {

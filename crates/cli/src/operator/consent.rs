@@ -29,32 +29,31 @@ impl Consent {
         confirm(preview, "This cannot be undone. Go on?")
     }
 
-    /// Like `require`, for a change that lowers the protection in the ways of `losses`. Without any, does nothing.
-    pub(super) fn require_for(self, losses: &[String]) -> Result<()> {
-        if losses.is_empty() {
-            return Ok(());
+    /// Calls `attempt` without consent. If the server lists consequences, shows them, and calls it again once the
+    /// operator agrees, or at once with `--yes`. So a server of an earlier release never gets the unknown field.
+    pub(super) fn send<T>(
+        self,
+        mut attempt: impl FnMut(bool) -> Result<Result<T, CommandError>>,
+    ) -> Result<T> {
+        match attempt(false)? {
+            Err(CommandError::Refused {
+                code: Some(ErrorCode::Unconfirmed),
+                text,
+                ..
+            }) => {
+                if !self.yes {
+                    confirm(&text, "Go on?")?;
+                }
+                Ok(attempt(true)??)
+            }
+            response => Ok(response?),
         }
-        let losses = losses.join("\n");
-        self.require(&format!("This lowers the protection:\n{losses}"))
     }
 }
 
-/// Calls `attempt` without consent. If the server lists consequences, shows them, and calls it again once the operator
-/// agrees.
-pub(super) fn send<T>(
-    mut attempt: impl FnMut(bool) -> Result<Result<T, CommandError>>,
-) -> Result<T> {
-    match attempt(false)? {
-        Err(CommandError::Refused {
-            code: Some(ErrorCode::Unconfirmed),
-            text,
-            ..
-        }) => {
-            confirm(&text, "Go on?")?;
-            Ok(attempt(true)??)
-        }
-        response => Ok(response?),
-    }
+/// Like [`Consent::send`], for a request that has the operator's `--yes` already.
+pub(super) fn send<T>(attempt: impl FnMut(bool) -> Result<Result<T, CommandError>>) -> Result<T> {
+    Consent::default().send(attempt)
 }
 
 /// Shows the preview on standard error, and fails unless somebody at the terminal agrees.

@@ -8,10 +8,11 @@ use cairn_admin::disks::{
     ReplaceDisk,
 };
 use clap::{Args, Subcommand};
+use serde::Serialize;
 
 use super::consent::{Consent, is_interactive, prompt};
 use super::status::tables::disks_table;
-use super::{Cli, drain, fetch, rebalance, report_line, request};
+use super::{Cli, block_on, drain, fetch, rebalance, report_line, request};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DiskCommand {
@@ -86,53 +87,53 @@ fn add(cli: &Cli, arguments: &AddDiskArguments) -> Result<()> {
         (None, Some(parts)) if !arguments.path.starts_with('/') => parts,
         (node, _) => (node.as_deref().unwrap_or_default(), arguments.path.as_str()),
     };
-    let body = AddDisk {
+    let body = |yes| AddDisk {
         node: node.to_owned(),
         path: path.to_owned(),
+        yes,
     };
-    let check: Result<DiskCheck> = request(cli.api.post(CHECK_ADD_PATH, &body));
-    if arguments.consent.dry_run {
-        let check = check?;
-        return cli.print(&check, || check.done.clone());
-    }
-    confirm(check, arguments.consent)?;
-    let change: DiskChange = request(cli.api.post(ADD_PATH, &body))?;
-    cli.print(&change, || change.done.clone())
+    bring_into_service(cli, arguments.consent, CHECK_ADD_PATH, ADD_PATH, body)
 }
 
 fn replace(cli: &Cli, arguments: &ReplaceDiskArguments) -> Result<()> {
-    let body = ReplaceDisk {
+    let body = |yes| ReplaceDisk {
         disk: arguments.disk.clone(),
         path: arguments.path.clone(),
+        yes,
     };
-    let check: Result<DiskCheck> = request(cli.api.post(CHECK_REPLACE_PATH, &body));
-    if arguments.consent.dry_run {
+    bring_into_service(
+        cli,
+        arguments.consent,
+        CHECK_REPLACE_PATH,
+        REPLACE_PATH,
+        body,
+    )
+}
+
+/// Checks a directory at `check_path`, and then sends the change to `path`. `body` gets the consent.
+///
+/// The server requires the consent to a directory that lowers the protection. Any other warning is a question in a
+/// terminal, and elsewhere part of the result. A failed check is ignored, because the change makes the same checks.
+fn bring_into_service<Body: Serialize>(
+    cli: &Cli,
+    consent: Consent,
+    check_path: &'static str,
+    path: &'static str,
+    body: impl Fn(bool) -> Body,
+) -> Result<()> {
+    let check: Result<DiskCheck> = request(cli.api.post(check_path, &body(false)));
+    if consent.dry_run {
         let check = check?;
         return cli.print(&check, || check.done.clone());
     }
-    confirm(check, arguments.consent)?;
-    let change: DiskChange = request(cli.api.post(REPLACE_PATH, &body))?;
-    cli.print(&change, || change.done.clone())
-}
-
-/// Requires the consent to a directory that lowers the protection. Any other warning is a question in a terminal, and
-/// elsewhere part of the change's result. A failed check is ignored, because the change makes the same checks.
-fn confirm(check: Result<DiskCheck>, consent: Consent) -> Result<()> {
-    let Ok(check) = check else {
-        return Ok(());
-    };
-    match check.warning {
-        Some(warning) if check.lowers_protection => consent.require_for(&[warning]),
-        Some(warning) if is_interactive() && !consent.yes => confirm_warning(&warning),
-        _ => Ok(()),
-    }
-}
-
-/// Shows a warning about a directory. In a terminal, also waits for the operator's decision.
-fn confirm_warning(warning: &str) -> Result<()> {
-    report_line(&format!("warning: {warning}"));
-    if is_interactive() {
+    let harmless = check.ok().filter(|check| !check.lowers_protection);
+    if let Some(warning) = harmless.and_then(|check| check.warning)
+        && is_interactive()
+        && !consent.yes
+    {
+        report_line(&format!("warning: {warning}"));
         prompt("Use it anyway?")?;
     }
-    Ok(())
+    let change: DiskChange = consent.send(|yes| block_on(cli.api.post(path, &body(yes))))?;
+    cli.print(&change, || change.done.clone())
 }

@@ -4,16 +4,17 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use cairn_admin::drain::{self, DrainAction, DrainRequest, DrainStatus};
-use cairn_admin::listener::api::{self, NodeReference};
-use cairn_admin::removal::{self, DiskRemoval, NodeRemovalCheck, Removal};
+use cairn_admin::listener::api;
+use cairn_admin::manage::ChangeResult;
+use cairn_admin::removal::{self, DiskRemoval, NodeRemoval, NodeRemovalCheck, Removal};
 use clap::Args;
 
 use super::consent::Consent;
 use super::progress::{Progress, Unit, delay_note};
 use super::rebalance::moves_table;
 use super::steps::Waited;
-use super::wait::{WaitArguments, request};
-use super::{Cli, change, report_line};
+use super::wait::{WaitArguments, outlast_election, request};
+use super::{Cli, block_on, report_line};
 
 /// Arguments of `cairn admin disk drain` and `cairn admin node drain`.
 #[derive(Debug, Args)]
@@ -101,7 +102,11 @@ pub(super) fn remove_node(cli: &Cli, arguments: &RemoveNodeArguments) -> Result<
     if let Some(code) = prepare(cli, &checked, arguments.consent, arguments.wait)? {
         return Ok(code);
     }
-    change(cli, api::REMOVE_NODE, &NodeReference { node })?;
+    let removed: ChangeResult = arguments.consent.send(|yes| {
+        let node = node.clone();
+        block_on(cli.api.change(api::REMOVE_NODE, &NodeRemoval { node, yes }))
+    })?;
+    cli.print(&removed, || removed.done.clone())?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -113,7 +118,7 @@ fn prepare(
     wait: WaitArguments,
 ) -> Result<Option<ExitCode>> {
     match (checked.placement_groups, consent.dry_run) {
-        (0, false) => consent.require_for(&checked.losses).map(|()| None),
+        (0, false) => Ok(None),
         (0, true) => {
             warn(&checked.losses);
             cli.print(checked, || checked.done.clone())?;
@@ -140,13 +145,21 @@ fn start(
     consent: Consent,
     wait: WaitArguments,
 ) -> Result<Waited<DrainStatus>> {
-    if !consent.yes {
-        consent.require_for(&call(cli, targets, DrainAction::DryRun)?.losses)?;
-    }
-    let first = send(cli, targets, DrainAction::Start)?;
+    let first: DrainStatus = consent.send(|yes| {
+        let body = DrainRequest {
+            targets: targets.to_vec(),
+            action: DrainAction::Start,
+            yes,
+        };
+        block_on(outlast_election(async || {
+            cli.api.post(drain::PATH, &body).await
+        }))
+    })?;
+    warn(&first.warnings);
     let body = DrainRequest {
         targets: first.disks.clone(),
         action: DrainAction::Status,
+        yes: false,
     };
     let counts_bytes = first.bytes > 0;
     let progress = |status: &DrainStatus| {
@@ -166,15 +179,16 @@ fn start(
     wait.follow("drain", poll, progress)
 }
 
-/// Like `call`, and shows the warnings.
+/// Performs a step that needs no consent, and shows the warnings.
 fn send(cli: &Cli, targets: &[String], action: DrainAction) -> Result<DrainStatus> {
-    call(cli, targets, action).inspect(|status| warn(&status.warnings))
-}
-
-fn call(cli: &Cli, targets: &[String], action: DrainAction) -> Result<DrainStatus> {
-    let targets = targets.to_vec();
-    let body = DrainRequest { targets, action };
-    request(async || cli.api.post(drain::PATH, &body).await)
+    let body = DrainRequest {
+        targets: targets.to_vec(),
+        action,
+        yes: false,
+    };
+    let status: DrainStatus = request(async || cli.api.post(drain::PATH, &body).await)?;
+    warn(&status.warnings);
+    Ok(status)
 }
 
 fn warn(warnings: &[String]) {

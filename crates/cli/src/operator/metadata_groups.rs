@@ -8,7 +8,7 @@ use clap::Subcommand;
 
 use super::consent::Consent;
 use super::status::tables::groups_text;
-use super::{Cli, change, fetch, request};
+use super::{Cli, block_on, change, fetch, request};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MetadataGroupCommand {
@@ -78,17 +78,15 @@ pub(super) fn run(cli: &Cli, command: Option<&MetadataGroupCommand>) -> Result<(
             all,
             consent,
         } => {
-            let mut body = MoveGroup {
-                group: *group,
-                nodes: if *all { Vec::new() } else { nodes.clone() },
-                is_dry_run: true,
-            };
-            let mut moved: MovedGroup = request(cli.api.post(move_group::PATH, &body))?;
-            if !consent.dry_run {
-                consent.require_for(&moved.losses)?;
-                body.is_dry_run = false;
-                moved = request(cli.api.post(move_group::PATH, &body))?;
-            }
+            let moved: MovedGroup = consent.send(|yes| {
+                let body = MoveGroup {
+                    group: *group,
+                    nodes: if *all { Vec::new() } else { nodes.clone() },
+                    is_dry_run: consent.dry_run,
+                    yes,
+                };
+                block_on(cli.api.post(move_group::PATH, &body))
+            })?;
             cli.print(&moved, || moved.done.clone())
         }
         MetadataGroupCommand::TransferLeader { group, name } => {

@@ -126,6 +126,27 @@ fn promise_names_its_limit_if_directories_share_a_disk() {
 }
 
 #[test]
+fn first_directory_that_shares_a_disk_needs_a_yes() {
+    let Some(disk) = SmallDisk::mount(256 * MIB) else {
+        return;
+    };
+    let (scratch, mut options) = serve(2);
+    options.disks[1] = disk.mount_point().join("cairn");
+    options.prefix = disk.prefix();
+    let server = Server::start(&options);
+    let added = scratch.path().join("added");
+    fs::create_dir(&added).unwrap();
+
+    let refusal = server
+        .admin(&["disk", "add", added.to_str().unwrap()])
+        .stderr;
+
+    assert!(refusal.contains("would fail together"), "{refusal}");
+    assert_eq!(fs::read_dir(&added).unwrap().count(), 0);
+    run(&server, &format!("disk add {} --yes", added.display()), 0);
+}
+
+#[test]
 fn lost_shard_of_a_deleted_object_does_not_count_against_its_disk_for_long() {
     let (scratch, options) = serve(2);
     let server = start_with_objects(&options);
