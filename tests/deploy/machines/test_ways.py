@@ -128,7 +128,7 @@ class Ways(unittest.TestCase):
         (directory / "id").write_text("7d")
         (directory / "members").touch()
         if plan:
-            (directory / "recovery").write_text(f"{plan} m0 2027-01-01T00:00:00Z - -\n")
+            (directory / "recovery").write_text(f"{plan} m0 2027-01-01T00:00:00Z - - m0 m1 m2\n")
         if is_locked:
             descriptor = os.open(directory, os.O_RDONLY)
             self.addCleanup(os.close, descriptor)
@@ -188,6 +188,7 @@ class Ways(unittest.TestCase):
     def test_interrupted_recovery_goes_on(self) -> None:
         for plan, replicas in (
             ("begun replica", "stopped wiped wiped"),
+            ("restored replica", "unregistered unregistered unregistered"),
             ("restored disks", "unregistered stopped wiped"),
             ("restored everything", "unregistered wiped wiped"),
         ):

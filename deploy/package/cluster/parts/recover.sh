@@ -1,7 +1,7 @@
 # `recover`, which brings a cluster back. Its functions share the variables of `recover`, and ways.sh makes the choices.
 #
 # Before the first file is moved, the plan goes into the file `recovery` of the directory, so that the same command can
-# go on after an interruption. It has one line: STAGE SOURCE MACHINE TIME POINT WISH. The stages are:
+# go on after an interruption. It has one line: STAGE SOURCE MACHINE TIME POINT WISH MEMBERS…. The stages are:
 #
 # - begun: the operator has agreed
 # - restored: the metadata is restored on MACHINE, or for a backup all machines are emptied
@@ -15,7 +15,7 @@ recover() {
     [[ $# -ge 1 && $1 != -* ]] || wrong_usage
     local directory=$1 from='' point='' secret_file='' ca='' bucket=() flags=() machines=() metas=() problems=()
     local stage=none source='' target='' until='' number=- typed=- way='' ending=null code=0
-    local cluster='' contact=''
+    local cluster='' contact='' planned_members=''
     local -A facts=()
     shift
     read_recover_arguments "$@"
@@ -123,9 +123,9 @@ survey_store() {
 # Reads the plan of an earlier recovery, unless the operator now names another point.
 read_plan() {
     [ -f "$directory/recovery" ] || return 0
-    read -r stage source target until number typed <"$directory/recovery"
+    read -r stage source target until number typed planned_members <"$directory/recovery"
     if [[ -n $point && $point != "$typed" ]]; then stage=none; fi
-    [[ $stage == begun || $stage == restored ]] || until=''
+    [[ $stage == begun || $stage == restored ]] || until='' planned_members=''
 }
 
 # Ends the script if a cluster runs although files were moved for a plan that has not reached its start. After a reboot,
@@ -145,7 +145,7 @@ check_plan_is_done() {
 
 record_stage() {
     stage=$1
-    echo "$stage $source $target $until $number $typed" >"$directory/recovery.new"
+    echo "$stage $source $target $until $number $typed $(remembered_members)" >"$directory/recovery.new"
     sync "$directory/recovery.new"
     mv "$directory/recovery.new" "$directory/recovery"
     sync "$directory"
@@ -176,10 +176,18 @@ is_replica_lost() {
         [[ -n $2 && -z ${facts[$1 members]:-} ]]
 }
 
+# Prints the members of the cluster according to its nodes. A restore may replace the last node that has this list, so
+# the plan keeps it too.
+remembered_members() {
+    local machine remembered=$planned_members
+    for machine in "${metas[@]}"; do remembered=${facts[$machine members]:-$remembered}; done
+    echo "$remembered"
+}
+
 # Prints majority if most metadata nodes may have an intact replica, and otherwise minority.
 metadata_state() {
-    local machine remembered='' members intact=0
-    for machine in "${metas[@]}"; do remembered=${facts[$machine members]:-$remembered}; done
+    local machine remembered members intact=0
+    remembered=$(remembered_members)
     members=("$directory"/meta/*)
     [ -z "$remembered" ] || read -ra members <<<"$remembered"
     for machine in "${members[@]##*/}"; do
