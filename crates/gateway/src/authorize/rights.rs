@@ -51,15 +51,10 @@ impl Gateway {
                 ));
             }
             let context = s3_conditions(context, identity, action, further);
-            explain(
-                self.engine.buckets(),
-                service,
-                identity,
-                action,
-                resource,
-                &context,
-            )
-            .await
+            let region = &self.config.region;
+            let (decision, _) =
+                explain(service, region, identity, action, resource, &context).await?;
+            Ok(decision)
         })
     }
 
