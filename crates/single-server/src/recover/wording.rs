@@ -357,7 +357,8 @@ fn continue_restore(facts: &Facts) -> Proposal {
 /// Returns the steps by which a restored store takes over the places and the retention of the present one.
 fn carried_over(backup: &Backup) -> Vec<String> {
     let replaced = &backup.replaced;
-    let places = replaced.places.clone().into_others(&backup.place);
+    let mut places = replaced.places.clone().into_others(&backup.place);
+    places.retain(|place| !place.is_at(&backup.place));
     let mut steps = Vec::from_iter(places.iter().map(|place| {
         let location = &place.location;
         format!("Remember {location} as a former place of the backup.")
