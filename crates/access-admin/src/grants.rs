@@ -29,6 +29,7 @@ use cairn_policy::Action;
 use cairn_policy::authorization::{BucketFacts, ObjectFacts, Request};
 use cairn_policy::context::Context;
 use cairn_runtime::Mutex;
+use cairn_types::encryption::KmsParameters;
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::root::BucketEntry;
@@ -73,6 +74,9 @@ pub trait Rules: Send + Sync {
 
     /// Describes why the KMS key of the object that was looked up, or else the bucket's default key, refuses a request.
     fn key_obstacle(&self, request: &Request<'_>) -> Option<String>;
+
+    /// Whether the sender of a read may use the key in `kms`, whichever object was looked up.
+    fn may_decrypt(&self, request: &Request<'_>, kms: &KmsParameters) -> bool;
 }
 
 /// Editor and reader of the grants of a cluster. Each method checks the rights of its [`Caller`].

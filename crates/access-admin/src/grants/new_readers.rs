@@ -11,6 +11,7 @@ use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_identity::Directory;
 use cairn_policy::Identity;
 use cairn_policy::policy::Bound;
+use cairn_types::encryption::KmsParameters;
 use cairn_types::name::ObjectKey;
 use cairn_types::settings::ObjectSettings;
 use futures::future::BoxFuture;
@@ -48,6 +49,8 @@ pub struct ReaderComparison {
     former: Side,
     present: Side,
     undecided: Vec<Sender>,
+    /// Senders who can gain a file only because of its own owner, ACL or KMS key.
+    cleared_for_plain_files: Vec<Sender>,
     readers: NewReaders,
 }
 
@@ -58,8 +61,6 @@ struct Sender {
     present: Option<Reader>,
     /// Whether this is a role that others may assume than before.
     is_opened_role: bool,
-    /// Whether the sender is cleared for all files that have no owner or ACL of their own.
-    is_cleared_for_plain_files: bool,
 }
 
 /// User or role that exists now.
@@ -91,6 +92,7 @@ impl Grants {
                 former,
                 present,
                 undecided: Vec::new(),
+                cleared_for_plain_files: Vec::new(),
                 readers: NewReaders::default(),
             };
             if !is_same_location {
@@ -99,7 +101,6 @@ impl Grants {
                     former: None,
                     present: None,
                     is_opened_role: false,
-                    is_cleared_for_plain_files: false,
                 });
             }
             let members = self.members(before.directory, after.directory).await?;
@@ -118,7 +119,6 @@ impl Grants {
                         .map(|(holder, identity)| comparison.former.reader(*holder, identity)),
                     present: Some(comparison.present.reader(member.holder, &member.present)),
                     is_opened_role: is_opened && member.former.is_some(),
-                    is_cleared_for_plain_files: false,
                 };
                 comparison.add(sender);
             }
@@ -153,7 +153,7 @@ impl Grants {
 }
 
 impl ReaderComparison {
-    /// Whether no further key can change the result.
+    /// Whether no further key can change the result of [`Self::finish`].
     pub fn is_decided(&self) -> bool {
         self.undecided.is_empty()
     }
@@ -172,13 +172,11 @@ impl ReaderComparison {
             };
             let former_file = self.former.file(former_key, before);
             let file = self.present.file(&key, after);
-            let is_plain = former_file.is_plain() && file.is_plain();
             for sender in std::mem::take(&mut self.undecided) {
                 tokio::task::coop::consume_budget().await;
                 let former = sender.former.as_ref();
                 let present = sender.present.as_ref();
-                if (is_plain && sender.is_cleared_for_plain_files)
-                    || !self.present.bound_allows(present, &file)
+                if !self.present.bound_allows(present, &file)
                     || self.former.bound_allows(former, &former_file)
                 {
                     self.undecided.push(sender);
@@ -201,20 +199,52 @@ impl ReaderComparison {
         })
     }
 
+    /// Returns the senders who might read one file now, and were not certain to before. Each file with an owner, an ACL
+    /// or a KMS key of its own needs this check, because [`Self::examine`] leaves out the KMS key, and the senders who
+    /// are cleared for other files. The comparison must not have examined any file.
+    pub fn new_readers_of<'a>(
+        &'a self,
+        former_key: &'a ObjectKey,
+        before: &'a ObjectSettings,
+        after: &'a ObjectSettings,
+        kms: Option<&'a KmsParameters>,
+    ) -> BoxFuture<'a, Vec<String>> {
+        Box::pin(async move {
+            let mut names = Vec::new();
+            let Some(key) = self.present.counterpart(&self.former, former_key) else {
+                return names;
+            };
+            let former_file = self.former.file(former_key, before).sealed_with(kms);
+            let file = self.present.file(&key, after).sealed_with(kms);
+            for sender in self.undecided.iter().chain(&self.cleared_for_plain_files) {
+                tokio::task::coop::consume_budget().await;
+                if self.present.bound_allows(sender.present.as_ref(), &file)
+                    && !self
+                        .former
+                        .bound_allows(sender.former.as_ref(), &former_file)
+                {
+                    names.push(sender.name.clone());
+                }
+            }
+            names
+        })
+    }
+
     /// Returns the result. Unless the comparison is decided, it must have examined all files.
     pub fn finish(self) -> NewReaders {
         self.readers
     }
 
-    /// Adds a sender, unless it can read none of the files now, or could read all of them before. The rules of a bucket
-    /// prove neither where files have owners and ACLs of their own.
-    fn add(&mut self, mut sender: Sender) {
+    /// Adds a sender, who is undecided unless it can read no plain file now, or could read all of them before.
+    fn add(&mut self, sender: Sender) {
         let could_read_all = self.former.bound_for_all(sender.former.as_ref()) == Some(true);
         let reads_none = self.present.bound_for_all(sender.present.as_ref()) == Some(false);
-        sender.is_cleared_for_plain_files = could_read_all || reads_none;
-        let is_cleared = (could_read_all && !self.former.has_object_acls)
-            || (reads_none && !self.present.has_object_acls);
-        if !is_cleared {
+        if reads_none && !self.present.has_object_acls {
+            return;
+        }
+        if could_read_all || reads_none {
+            self.cleared_for_plain_files.push(sender);
+        } else {
             self.undecided.push(sender);
         }
     }

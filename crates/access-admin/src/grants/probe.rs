@@ -12,6 +12,7 @@ use cairn_policy::authorization::{
 use cairn_policy::context::Context;
 use cairn_policy::requester::Requester;
 use cairn_policy::{Action, Identity, Resource};
+use cairn_types::encryption::KmsParameters;
 use cairn_types::name::{BucketName, ObjectKey};
 
 use super::{Grant, Right, RuleSource, Rules};
@@ -155,13 +156,14 @@ impl Probe<'_> {
         openings
     }
 
-    /// Whether the sender may read any version of a key with an ordinary request.
-    pub(super) fn may_read(&self, key: &ObjectKey) -> bool {
+    /// Whether the sender may read any version of a key with an ordinary request, and use the KMS key in `kms`.
+    pub(super) fn may_read(&self, key: &ObjectKey, kms: Option<&KmsParameters>) -> bool {
         ACTIONS.into_iter().any(|(right, action)| {
             right == Right::Read
-                && self
-                    .evaluate(action, key, Circumstances::Usual, decide)
-                    .is_allowed()
+                && self.evaluate(action, key, Circumstances::Usual, |request| {
+                    decide(request).is_allowed()
+                        && kms.is_none_or(|kms| self.rules.may_decrypt(request, kms))
+                })
         })
     }
 

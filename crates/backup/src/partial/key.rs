@@ -15,6 +15,7 @@ use cairn_types::replication::Replica;
 use super::copy::{Condition, Copier, Placement};
 use super::destination::PresentKey;
 use super::failure::Failure;
+use super::readers::FileCheck;
 use super::saved::Entry;
 
 const OVERTAKEN: &str = "somebody else has changed the object during the restore";
@@ -26,6 +27,7 @@ pub(super) struct KeyRestorer<'a> {
     pub(super) copier: Copier<'a>,
     pub(super) restore: &'a Restore,
     pub(super) plan: &'a Plan,
+    pub(super) file_check: FileCheck,
 }
 
 impl KeyRestorer<'_> {
@@ -212,6 +214,9 @@ impl KeyRestorer<'_> {
     /// Copies a version. A dry run only checks that this is possible.
     async fn copy(&self, saved: &ObjectVersion, placement: &Placement<'_>) -> Result<(), Failure> {
         let original = self.copier.prepare(saved).await?;
+        if !self.restore.allows_new_readers {
+            Box::pin(self.file_check.admit(&self.copier, self.plan, saved)).await?;
+        }
         if self.restore.is_dry_run {
             return Ok(());
         }

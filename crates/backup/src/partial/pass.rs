@@ -77,6 +77,7 @@ pub(super) async fn step(
         copier: Copier::new(&saved, &destination, &pending_bytes),
         restore: &restore,
         plan,
+        file_check: readers::FileCheck::default(),
     };
     let mut pass = Pass {
         restorer: &restorer,

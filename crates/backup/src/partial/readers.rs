@@ -10,16 +10,94 @@ use cairn_admin_api::partial_restore::{Cursor, Plan, Restore};
 use cairn_admin_api::printable::foreign;
 use cairn_admin_api::units::listed;
 use cairn_cluster_client::settings::BucketWithSettings;
+use cairn_identity::Directory;
 use cairn_s3::replication::{Configuration, Rule};
 use cairn_s3::xml::replication::parse_replication;
+use cairn_types::encryption::EncryptionMode;
+use cairn_types::object::ObjectVersion;
 use cairn_types::settings::{BucketSettings, DocumentKind, ObjectSettings};
+use tokio::sync::OnceCell;
 
+use super::copy::Copier;
 use super::destination::{RestoredAccess, has_acls};
+use super::failure::Failure;
+use super::new_bucket::NewBucket;
 use super::saved::{Entry, PAGE_LEN_MAX, SavedBucket};
-use super::store::RunningStore;
+use super::store::{RunningStore, bucket_name};
 
 /// Time after which the readers count as unknown. Whoever writes a policy can make each decision slow.
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Check of the files that one step copies, if they have an owner, an ACL or a KMS key of their own.
+///
+/// A listing lacks ACLs and encryption. So [`check`] could find these files only by reading all records within its
+/// timeout, which would refuse large folders that have no such file.
+#[derive(Default)]
+pub(super) struct FileCheck(OnceCell<ReaderComparison>);
+
+/// Rules and users at the time of the point.
+struct SavedAccess {
+    bucket: BucketWithSettings,
+    directory: Directory,
+}
+
+impl FileCheck {
+    /// Skips a version that may have a new reader. The copy of a version with SSE-KMS keeps its key. Other versions may
+    /// get the default key of the destination, which can only exclude readers.
+    pub(super) async fn admit(
+        &self,
+        copier: &Copier<'_>,
+        plan: &Plan,
+        version: &ObjectVersion,
+    ) -> Result<(), Failure> {
+        let encryption = version.headers.encryption.as_deref();
+        let kms = match encryption.map(|encryption| &encryption.mode) {
+            Some(EncryptionMode::Kms(kms)) => Some(kms),
+            _ => None,
+        };
+        let before = &version.settings;
+        if kms.is_none() && before.owner.is_none() && before.acl.is_none() {
+            return Ok(());
+        }
+        let store = &copier.destination.store;
+        let comparison = self
+            .0
+            .get_or_try_init(|| begin_comparison(store, copier.saved, plan))
+            .await?;
+        let after = copier.destination.metadata(version).settings;
+        let names = comparison
+            .new_readers_of(&version.key, before, &after, kms)
+            .await;
+        if names.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::Skip(format!(
+            "with its ACL, owner or KMS key, it may become readable for {}: restore to another bucket, or allow new \
+             readers [command line: --to, --allow-new-readers]",
+            listed(&names)
+        )))
+    }
+}
+
+impl SavedAccess {
+    async fn read(store: &RunningStore, saved: &SavedBucket<'_>) -> Result<Self, ChangeError> {
+        let bucket = BucketWithSettings {
+            bucket: Arc::new(saved.entry.clone()),
+            settings: saved.settings().await?,
+        };
+        let directory = saved.point.directory(&store.identities).await?;
+        Ok(Self { bucket, directory })
+    }
+
+    fn location<'a>(&'a self, plan: &'a Plan) -> Result<FileLocation<'a>, ChangeError> {
+        Ok(FileLocation {
+            bucket: &self.bucket,
+            path: &plan.from_path,
+            directory: &self.directory,
+            has_object_acls: has_acls(&self.bucket.settings)?,
+        })
+    }
+}
 
 /// Returns the notes on who gets the files in `destination`, which exists unless the plan creates it. Refuses a restore
 /// that gives them to others than before, unless the operator has allowed that.
@@ -33,7 +111,7 @@ pub(super) async fn check(
     let directory = store.identities.latest().await?;
     let name = &plan.to_bucket;
     let owner = destination.bucket.owner.as_str();
-    let is_root = owner == store.identities.config().root.identity.id.as_str();
+    let is_root = is_root(store, owner);
     let mut notes = Vec::new();
     let is_namesake = !plan.creates_bucket
         && destination.bucket.name == saved.entry.name
@@ -45,13 +123,10 @@ pub(super) async fn check(
     }
     // A restore itself gives the bucket of a deleted owner to the root user.
     let is_inherited = is_root && directory.owner_id(&saved.entry.owner).is_none();
-    let has_other_owner = !plan.creates_bucket && owner != saved.entry.owner && !is_inherited;
-    if has_other_owner {
+    if !plan.creates_bucket && owner != saved.entry.owner && !is_inherited {
         let described = if is_root { "the root user" } else { owner };
         notes.push(other_owner_note(restore, described)?);
     }
-    // Naming a bucket consents to its owner. But all IAM users of the default account create buckets as the root user.
-    let trusted_owner = (has_other_owner && !is_root).then_some(owner);
     let access = RestoredAccess::new(saved, plan, owner, &destination.settings).await?;
     let after = FileLocation {
         bucket: destination,
@@ -60,7 +135,7 @@ pub(super) async fn check(
         has_object_acls: access.has_old_access,
     };
     let mut concerns = Vec::new();
-    match Box::pin(compare(store, saved, plan, after, &access, trusted_owner)).await {
+    match Box::pin(compare(store, saved, plan, after, &access)).await {
         Ok(readers) => concerns.extend(reader_concerns(name, &readers)),
         Err(ChangeError::Refused(reason)) => concerns.push(format!(
             "it is not known who gains access to these files in {name}, because {reason}"
@@ -79,6 +154,22 @@ pub(super) async fn check(
     }
     notes.push(format!("Warning: {concern}."));
     Ok(notes)
+}
+
+fn is_root(store: &RunningStore, owner: &str) -> bool {
+    owner == store.identities.config().root.identity.id.as_str()
+}
+
+/// Returns the owner to whom the operator has consented by naming the destination. That is never the root user, as whom
+/// all IAM users of the default account create buckets.
+fn trusted_owner<'a>(
+    store: &RunningStore,
+    saved: &SavedBucket<'_>,
+    destination: &'a BucketWithSettings,
+    plan: &Plan,
+) -> Option<&'a str> {
+    let owner = destination.bucket.owner.as_str();
+    (!plan.creates_bucket && owner != saved.entry.owner && !is_root(store, owner)).then_some(owner)
 }
 
 /// Returns the note on a bucket whose owner differs from that in the point. Anybody may have taken the name of a deleted
@@ -164,19 +255,10 @@ async fn compare(
     plan: &Plan,
     after: FileLocation<'_>,
     access: &RestoredAccess,
-    trusted_owner: Option<&str>,
 ) -> Result<NewReaders, ChangeError> {
-    let bucket = BucketWithSettings {
-        bucket: Arc::new(saved.entry.clone()),
-        settings: saved.settings().await?,
-    };
-    let directory = saved.point.directory(&store.identities).await?;
-    let before = FileLocation {
-        bucket: &bucket,
-        path: &plan.from_path,
-        directory: &directory,
-        has_object_acls: has_acls(&bucket.settings)?,
-    };
+    let former = SavedAccess::read(store, saved).await?;
+    let before = former.location(plan)?;
+    let trusted_owner = trusted_owner(store, saved, after.bucket, plan);
     let comparing = async {
         let comparison = store.grants.compare_readers(before, after, trusted_owner);
         examine_files(comparison.await?, saved, plan, access).await
@@ -185,6 +267,37 @@ async fn compare(
     compared.map_err(|_| {
         ChangeError::refused("there are too many files or policies to compare at once")
     })?
+}
+
+/// Begins to compare the point with the destination as it is now, or as a dry run would create it.
+async fn begin_comparison(
+    store: &RunningStore,
+    saved: &SavedBucket<'_>,
+    plan: &Plan,
+) -> Result<ReaderComparison, ChangeError> {
+    let name = bucket_name(&plan.to_bucket)?;
+    let destination = match store.bucket(&name).await? {
+        Some(present) => present,
+        None => NewBucket::plan(store, saved, plan)
+            .await?
+            .preview(&saved.entry),
+    };
+    let owner = destination.bucket.owner.as_str();
+    let access = RestoredAccess::new(saved, plan, owner, &destination.settings).await?;
+    let directory = store.identities.latest().await?;
+    let after = FileLocation {
+        bucket: &destination,
+        path: &plan.to_path,
+        directory: &directory,
+        has_object_acls: access.has_old_access,
+    };
+    let former = SavedAccess::read(store, saved).await?;
+    let before = former.location(plan)?;
+    let trusted_owner = trusted_owner(store, saved, &destination, plan);
+    store
+        .grants
+        .compare_readers(before, after, trusted_owner)
+        .await
 }
 
 /// Passes the plan's files to a comparison, until that is decided.

@@ -183,9 +183,23 @@ impl StoredRules {
         let Some(EncryptionMode::Kms(kms)) = mode else {
             return None;
         };
+        self.refusal_by_key(request, action, &kms)
+    }
+
+    /// Whether the sender of a read may use the key in `kms`, whichever object was looked up.
+    pub fn may_decrypt(&self, request: &IamRequest<'_>, kms: &KmsParameters) -> bool {
+        self.refusal_by_key(request, DECRYPT, kms).is_none()
+    }
+
+    fn refusal_by_key(
+        &self,
+        request: &IamRequest<'_>,
+        action: Action,
+        kms: &KmsParameters,
+    ) -> Option<String> {
         let identity = request.requester.principal();
         let keys = &self.keys;
-        let key_use = KeyUse::new(keys, &self.region, identity, action, &kms, request.resource);
+        let key_use = KeyUse::new(keys, &self.region, identity, action, kms, request.resource);
         let mut context = request.context.clone();
         context.overlay(&key_use.conditions);
         let owner = self.rules.owner.as_str();

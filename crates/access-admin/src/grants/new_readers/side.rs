@@ -5,6 +5,7 @@ use cairn_policy::acl::{Acl, Permission};
 use cairn_policy::authorization::{BucketFacts, ObjectFacts, Request};
 use cairn_policy::policy::{Bound, Policy};
 use cairn_policy::{Action, CanonicalId, Identity};
+use cairn_types::encryption::KmsParameters;
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::settings::ObjectSettings;
 
@@ -30,7 +31,8 @@ pub(super) struct File<'a> {
     acl: Acl,
     bounded_acl: Acl,
     tags: Vec<(String, String)>,
-    is_plain: bool,
+    /// KMS key that a reader needs too.
+    kms: Option<&'a KmsParameters>,
 }
 
 /// User or role on one side.
@@ -105,12 +107,12 @@ impl Side {
         File {
             key,
             owner: owner.clone(),
-            is_plain: owner == bucket_owner && !acl.grants_to_others(owner),
             bounded_acl: bounded_acl(&acl, self.bound),
             acl,
             tags: tags
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .collect(),
+            kms: None,
         }
     }
 
@@ -124,23 +126,24 @@ impl Side {
     pub(super) fn allows(&self, reader: Option<&Reader>, file: &File<'_>) -> bool {
         let identity = reader.map(|reader| &reader.exact);
         let rules = file.rules(&*self.rules.exact, &file.acl);
-        self.probe(&rules, identity).may_read(file.key)
+        self.probe(&rules, identity).may_read(file.key, file.kms)
     }
 
     /// Whether the bound allows reading a file.
     pub(super) fn bound_allows(&self, reader: Option<&Reader>, file: &File<'_>) -> bool {
         let identity = reader.map(|reader| &reader.bounded);
         let rules = file.rules(&self.rules, &file.bounded_acl);
-        self.probe(&rules, identity).may_read(file.key)
+        self.probe(&rules, identity).may_read(file.key, file.kms)
     }
 
-    /// Returns the decision of the bound for all plain files; `None` if a policy or a grant distinguishes between keys.
+    /// Returns the decision of the bound for all files without an owner, an ACL or a KMS key of their own; `None` if a
+    /// policy or a grant distinguishes between keys.
     pub(super) fn bound_for_all(&self, reader: Option<&Reader>) -> Option<bool> {
         let probe = self.probe(&self.rules, reader.map(|reader| &reader.bounded));
         let keys = probe.keys();
         let is_uniform = keys.len() == 1 && !reader.is_some_and(|reader| reader.has_inner_grant);
         let key = keys.first().filter(|_| is_uniform)?;
-        Some(probe.may_read(key))
+        Some(probe.may_read(key, None))
     }
 
     fn probe<'a>(&'a self, rules: &'a dyn Rules, identity: Option<&'a Identity>) -> Probe<'a> {
@@ -155,13 +158,14 @@ impl Side {
     }
 }
 
-impl File<'_> {
-    /// Whether the file belongs to the bucket's owner, and its ACL grants nothing to others.
-    pub(super) const fn is_plain(&self) -> bool {
-        self.is_plain
+impl<'a> File<'a> {
+    /// Returns the same file, sealed with this KMS key, if any.
+    pub(super) fn sealed_with(mut self, kms: Option<&'a KmsParameters>) -> Self {
+        self.kms = kms;
+        self
     }
 
-    fn rules<'a>(&'a self, bucket: &'a dyn Rules, acl: &'a Acl) -> FileRules<'a> {
+    fn rules<'r>(&'r self, bucket: &'r dyn Rules, acl: &'r Acl) -> FileRules<'r> {
         let object = ObjectFacts {
             owner: &self.owner,
             acl,
@@ -194,6 +198,10 @@ impl Rules for FileRules<'_> {
     fn key_obstacle(&self, request: &Request<'_>) -> Option<String> {
         self.bucket.key_obstacle(request)
     }
+
+    fn may_decrypt(&self, request: &Request<'_>, kms: &KmsParameters) -> bool {
+        self.bucket.may_decrypt(request, kms)
+    }
 }
 
 impl Rules for BoundedRules {
@@ -211,5 +219,9 @@ impl Rules for BoundedRules {
 
     fn key_obstacle(&self, request: &Request<'_>) -> Option<String> {
         self.exact.key_obstacle(request)
+    }
+
+    fn may_decrypt(&self, request: &Request<'_>, kms: &KmsParameters) -> bool {
+        self.exact.may_decrypt(request, kms)
     }
 }

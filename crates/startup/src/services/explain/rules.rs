@@ -8,6 +8,7 @@ use cairn_gateway::StoredRules;
 use cairn_policy::Action;
 use cairn_policy::authorization::{BucketFacts, ObjectFacts, Request};
 use cairn_policy::context::Context;
+use cairn_types::encryption::KmsParameters;
 use cairn_types::name::ObjectKey;
 use futures::future::BoxFuture;
 
@@ -55,5 +56,9 @@ impl Rules for GatewayRules {
 
     fn key_obstacle(&self, request: &Request<'_>) -> Option<String> {
         self.0.key_obstacle(request)
+    }
+
+    fn may_decrypt(&self, request: &Request<'_>, kms: &KmsParameters) -> bool {
+        self.0.may_decrypt(request, kms)
     }
 }

@@ -166,20 +166,60 @@ fn acl_or_owner_that_comes_back_with_a_file_counts_for_its_readers() {
     run(&server, "backup now --wait", 0);
     run(&server, "backup restore files", 0);
 
+    for key in ["private", "public", "signed", "named", "editable", "owned"] {
+        root.send(Request::key("DELETE", "files", key)).ok();
+    }
+    let assert_skipped = |path: &str, reader: &str| {
+        let ran = server.admin(&["backup", "restore", path]);
+        assert_eq!(ran.status.code(), Some(2), "{path}: {}", ran.stderr);
+        let reason = format!("readable for {reader}:");
+        assert!(ran.stdout.contains(&reason), "{path}: {}", ran.stdout);
+    };
+
     drop(server.add_standalone_user("cy"));
-    assert_refused(&server, "files", "readable for cy,");
+    assert_skipped("files/signed", "cy");
     for harmless in [
         "files/private",
         "files/public",
-        "files/named",
+        "files/named --dry-run",
         "files/signed --to files/old",
     ] {
         run(&server, &format!("backup restore {harmless}"), 0);
     }
     run(&server, "user set bo --suspended false", 0);
-    assert_refused(&server, "files/named", "readable for bo,");
-    assert_refused(&server, "files/owned", "readable for bo,");
-    assert_refused(&server, "files/editable", "the rules for bo differ");
+    for path in ["files/named", "files/owned", "files/editable"] {
+        assert_skipped(path, "bo");
+    }
+}
+
+#[test]
+fn file_whose_kms_key_has_gained_a_user_is_skipped() {
+    let (_scratch, options) = with_backup(1);
+    let server = Server::start(&options);
+    let root = server.root();
+    run(&server, "bucket create files", 0);
+    run(&server, "key create payroll", 0);
+    let file = |method, key| Request::key(method, "files", key);
+    root.send(file("PUT", "plain").body("1")).ok();
+    let sealed = file("PUT", "sealed")
+        .header("x-amz-server-side-encryption", "aws:kms")
+        .header("x-amz-server-side-encryption-aws-kms-key-id", "payroll");
+    root.send(sealed.body("1")).ok();
+    drop(root.create_user("eve"));
+    root.put_policy("User", "eve", &allow("s3:GetObject", "*"));
+    run(&server, "backup now --wait", 0);
+    run(&server, "backup restore files --to copy", 0);
+    for key in ["plain", "sealed"] {
+        root.send(file("DELETE", key)).ok();
+    }
+
+    root.put_policy("User", "eve", &allow("*", "*"));
+    let ran = server.admin(&["backup", "restore", "files"]);
+    assert_eq!(ran.status.code(), Some(2), "{}", ran.stderr);
+    root.send(file("GET", "plain")).ok();
+    assert_eq!(root.send(file("GET", "sealed")).status, 404);
+    run(&server, "backup restore files --allow-new-readers", 0);
+    root.send(file("GET", "sealed")).ok();
 }
 
 /// Returns a bucket policy that lets everybody read the keys of a pattern.
