@@ -123,6 +123,9 @@ def lock_the_bucket_of_the_tier(owner: Owner) -> None:
     owner.tier.client.request("DELETE", subresource="lifecycle")
     configure("versioning", VERSIONING)
     configure("object-lock", LOCK % RETENTION)
+    # A running server remembers the rules of the bucket for a while.
+    with owner.stopped():
+        pass
     with new_object(owner) as (key, _):
         await_archiving(owner, key)
     fault = "a lock keeps the space of a deleted object"
