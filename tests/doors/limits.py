@@ -202,7 +202,12 @@ def check_namespace(store: Store) -> Iterator[str]:
         controller.apply(BUCKETS, "web/photos", spec | {"publicRead": True})
         visit.keys = controller.add_access("web/app", [{"name": "photos", "access": "write"}])
         visit.stock()
-        use_up_owner(partial(store.admin, "user", "quota", f"{controller.name}.web"), visit)
+
+        def quota(*limits: str) -> None:
+            """Leaves out the limit on stored bytes, which the controller would set back."""
+            store.admin("user", "quota", f"{controller.name}.web", *(set(limits) - {"--bytes=1"}))
+
+        use_up_owner(quota, visit)
 
         def delete_access() -> None:
             controller.api.delete(ACCESSES, "web/app")
