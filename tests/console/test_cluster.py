@@ -370,7 +370,8 @@ def test_leader_moves_and_pages_outlast_the_quorum(start_cluster: Callable[..., 
 @pytest.mark.full
 def test_cures_of_all_problems_are_commands(server: DevServer):
     sources = "".join(path.read_text() for path in (REPOSITORY / "crates/status/src/inspect").rglob("*.rs"))
-    commands = set(re.findall(r'"(cairn admin(?: [a-z-]+)+)', sources))
+    # Leaves out an option whose value is a placeholder.
+    commands = set(re.findall(r'"(cairn admin(?: (?!--[a-z-]+ \{)[a-z-]+)+)', sources))
     assert "cairn admin repair resume" in commands
     for command in commands:
         assert "Usage:" in server.shell(f"{command} --help"), command
