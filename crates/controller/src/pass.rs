@@ -122,7 +122,7 @@ impl Pass<'_> {
                 let mut status = resource.status.clone();
                 let is_due = position.is_multiple_of(turns);
                 let result = self
-                    .apply_access(&mut plan, inventory, resource, &mut status, is_due)
+                    .apply_access(&mut plan, resource, &mut status, is_due)
                     .await;
                 self.report(resource, status, result.err()).await;
             }

@@ -1,6 +1,6 @@
 //! Steps for one `BucketAccess`: the owner of its namespace, its user or role, and then its Secret.
 
-use cairn_provisioning::managed::{Applied, Change, Inventory, Login, PrincipalSpec};
+use cairn_provisioning::managed::{Applied, Change, Login, PrincipalSpec};
 use serde_json::Value;
 
 use super::Pass;
@@ -17,7 +17,6 @@ impl Pass<'_> {
     pub(super) async fn apply_access(
         &mut self,
         plan: &mut Plan<'_>,
-        inventory: &Inventory,
         resource: &Resource<Access>,
         status: &mut Status,
         is_due: bool,
@@ -34,8 +33,7 @@ impl Pass<'_> {
         } = plan
             .access(resource, spec)
             .map_err(|problem| describe_unapplied(plan, resource, &problem, status))?;
-        self.apply_owner(plan, inventory, &resource.metadata.namespace)
-            .await?;
+        self.apply_owner(plan, &resource.metadata.namespace).await?;
         let held = plan.principal(&principal.name);
         let change = Change::Principal(principal.clone());
         let result = self.store.ensure(&self.names.manager, change, held).await;

@@ -15,7 +15,7 @@ impl Pass<'_> {
         for owner in &inventory.owners {
             if let Some(namespace) = self.names.namespace(&owner.id)
                 && self.options.rule(namespace).is_some()
-                && let Err(problem) = self.apply_owner(plan, inventory, namespace).await
+                && let Err(problem) = self.apply_owner(plan, namespace).await
             {
                 self.fail(format!(
                     "limit the namespace {namespace}: {}",
@@ -32,8 +32,7 @@ impl Pass<'_> {
         resource: &Resource<Bucket>,
     ) -> Result<(), Problem> {
         let spec = plan.bucket(resource)?;
-        self.apply_owner(plan, inventory, &resource.metadata.namespace)
-            .await?;
+        self.apply_owner(plan, &resource.metadata.namespace).await?;
         let held = inventory.buckets.iter().find(|held| held.name == spec.name);
         let change = Change::Bucket(Box::new(spec));
         let result = self.store.ensure(&self.names.manager, change, held).await;
@@ -68,14 +67,13 @@ impl Pass<'_> {
     pub(super) async fn apply_owner(
         &mut self,
         plan: &Plan<'_>,
-        inventory: &Inventory,
         namespace: &str,
     ) -> Result<(), Problem> {
         if let Some(result) = self.progress.owners.get(namespace) {
             return result.clone();
         }
         let owner = plan.owner(namespace);
-        if inventory.owners.contains(&owner) {
+        if owner.read_quota == Some(owner.quota) {
             return Ok(());
         }
         let result = self

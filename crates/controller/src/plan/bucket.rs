@@ -17,7 +17,8 @@ impl Plan<'_> {
     pub(crate) fn owner(&self, namespace: &str) -> Owner {
         let id = self.names.owner(namespace);
         let held = self.inventory.owners.iter().find(|owner| owner.id == id);
-        let mut quota = held.map_or_default(|owner| owner.quota);
+        let read_quota = held.map(|owner| owner.quota);
+        let mut quota = read_quota.unwrap_or_default();
         if let Some(rule) = self.options.rule(namespace) {
             quota.bytes = rule.quota_bytes;
             if let Some(limit) = rule.objects {
@@ -30,7 +31,11 @@ impl Plan<'_> {
                 quota.bytes_per_second = limit.max;
             }
         }
-        Owner { id, quota }
+        Owner {
+            id,
+            quota,
+            read_quota,
+        }
     }
 
     /// Returns the bucket that a resource requires, without what `check_withheld` reports.

@@ -367,6 +367,7 @@ fn owner_keeps_each_limit_that_its_rule_does_not_name() {
         world.inventory.owners = vec![Owner {
             id: "c.web".to_owned(),
             quota: by_hand,
+            read_quota: None,
         }];
         let quota = world.plan().owner("web").quota;
         assert_eq!(quota.bytes, Some(100 << 30), "{rule}");

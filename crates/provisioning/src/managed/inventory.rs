@@ -44,6 +44,7 @@ pub(crate) fn inventory<'a>(
                 owners.push(Owner {
                     id: account.id.to_string(),
                     quota: limits.get(&account.id).copied().unwrap_or_default().into(),
+                    read_quota: None,
                 });
                 suspended_owners.extend(account.is_suspended.then(|| account.id.to_string()));
             }

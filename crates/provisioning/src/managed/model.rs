@@ -49,6 +49,10 @@ pub struct Owner {
     pub id: String,
     /// Limits on all buckets of the owner together.
     pub quota: QuotaLimits,
+    /// In a change, the quota that the manager has read. Only the limits that differ from it are written, so that an
+    /// administrator's change since then stays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read_quota: Option<QuotaLimits>,
 }
 
 /// Required state of an IAM user or a role of the default account.

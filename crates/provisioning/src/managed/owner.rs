@@ -4,6 +4,7 @@ use cairn_access_admin::AccessAdmin;
 use cairn_access_admin::users::{Subject, UserSpec, parse_id};
 use cairn_admin_api::ChangeError;
 use cairn_identity::managed::manager_of_owner;
+use cairn_types::settings::Quota;
 
 use super::model::{Outcome, Owner};
 use super::ownership::Manager;
@@ -39,9 +40,32 @@ pub(super) async fn apply(
         }
     }
     let (_, is_changed) = admin
-        .change_quota(&account.id, |_| owner.quota.into())
+        .change_quota(&account.id, |stored| changed_quota(owner, stored))
         .await?;
     Ok(Outcome::applied(is_changed || stored.is_none()))
+}
+
+/// Returns the stored quota with the limits that the manager means to change.
+fn changed_quota(owner: &Owner, stored: Quota) -> Quota {
+    fn choose<T: PartialEq>(required: T, read: &T, stored: T) -> T {
+        if required == *read { stored } else { required }
+    }
+    let required = owner.quota;
+    let read = owner.read_quota.unwrap_or(stored.into());
+    Quota {
+        bytes: choose(required.bytes, &read.bytes, stored.bytes),
+        objects: choose(required.objects, &read.objects, stored.objects),
+        requests_per_second: choose(
+            required.requests_per_second,
+            &read.requests_per_second,
+            stored.requests_per_second,
+        ),
+        bytes_per_second: choose(
+            required.bytes_per_second,
+            &read.bytes_per_second,
+            stored.bytes_per_second,
+        ),
+    }
 }
 
 /// Applies the declaration of a bucket, if its owner is the manager's. The administrator's restrictions stay.

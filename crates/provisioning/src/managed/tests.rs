@@ -57,6 +57,7 @@ fn owner(id: &str) -> Owner {
             bytes: Some(1 << 30),
             ..QuotaLimits::default()
         },
+        read_quota: None,
     }
 }
 
@@ -98,6 +99,20 @@ async fn cluster_with_bucket() -> TestCluster {
     applied(&cluster, Change::Owner(owner("web"))).await;
     applied(&cluster, bucket("photos", "web")).await;
     cluster
+}
+
+#[tokio::test(start_paused = true)]
+async fn change_of_an_owner_keeps_a_limit_that_was_set_after_the_manager_read_it() {
+    let cluster = TestCluster::start().await;
+    let mut slowed = owner("web");
+    slowed.quota.requests_per_second = NonZeroU32::new(5);
+    applied(&cluster, Change::Owner(slowed.clone())).await;
+    let mut enlarged = owner("web");
+    enlarged.read_quota = Some(enlarged.quota);
+    enlarged.quota.bytes = Some(2 << 30);
+    applied(&cluster, Change::Owner(enlarged)).await;
+    slowed.quota.bytes = Some(2 << 30);
+    assert_eq!(held(&cluster, "one").await.owners, [slowed]);
 }
 
 #[tokio::test(start_paused = true)]
