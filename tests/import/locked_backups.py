@@ -51,16 +51,21 @@ def versions(place: Client, prefix: str) -> list[tuple[str, str, bool]]:
 
 
 def expire_without_locks(place: Client, body: bytes) -> None:
-    """Leaves points behind delete markers that have no retention, as `backup.url` and earlier releases do."""
+    """Expires points that have no lock, and leaves one behind a delete marker, as earlier releases have stored them."""
     store = Store("original", place, "attacked")
     url = store.variables.pop("CAIRN_BACKUP_DESTINATION")
     store.variables |= {"CAIRN_BACKUP_URL": url, "CAIRN_BACKUP_RETENTION": "1ms"}
     with store:
         store.s3.ok("PUT", "files")
         store.s3.ok("PUT", "files/report", body)
+        store.backup("now --wait")
+        first = min(key for key, _, _ in versions(place, "attacked/") if "/points/" in key)
+        content = place.ok("GET", f"{BUCKET}/{first}").body
         for _ in range(3):
             assert store.backup("now --wait")["locked_until_ms"] is None
-    assert any("/points/" in key and not has_content for key, _, has_content in versions(place, "attacked/"))
+    assert not versions(place, first), "an expired point keeps no version"
+    place.ok("PUT", f"{BUCKET}/{first}", content)
+    place.ok("DELETE", f"{BUCKET}/{first}")
 
 
 def attack(place: Client) -> None:
