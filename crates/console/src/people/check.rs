@@ -123,7 +123,8 @@ async fn explained(context: &Context, question: &Question) -> Result<Answer, Pag
     let explanation: Explanation = context.admin(explain::PATH, question).await?;
     let mut command = Command::admin("explain");
     for (key, values) in &question.context {
-        command = command.option("--context", format!("{key}={}", values.concat()));
+        // With its value in a word of its own, the option would also take the arguments after it.
+        command = command.arg(format!("--context={key}={}", values.concat()));
     }
     let command = with_name(command, &question.user)
         .arg(&question.action)
