@@ -157,7 +157,7 @@ pub(crate) fn check_unused(
     let used = groups_on(layout, disks).len();
     if used > 0 && !accepts_used {
         return Err(ChangeError::Refused(format!(
-            "cannot remove {subject}: {used} of {} placement groups use the disks: add --wait to drain them first",
+            "cannot remove {subject}: {used} of {} placement groups use the disks: drain them first [command line: add --wait]",
             layout.topology().placement_groups.len()
         )));
     }
