@@ -28,6 +28,8 @@ pub(crate) struct Contents {
     pub(crate) is_versioned: bool,
     /// Prefix of a lifecycle rule that expires noncurrent versions.
     pub(crate) expiring_prefix: Option<&'static str>,
+    /// Status and code with which the lifecycle rules are refused.
+    pub(crate) rules_fault: Option<(u16, &'static str)>,
     /// Default retention; 0 for none.
     pub(crate) default_days: u64,
     /// Whether the default retention is in governance mode.
@@ -202,6 +204,7 @@ impl Contents {
 
     fn lifecycle(&self) -> Reply {
         self.require("GetLifecycleConfiguration")?;
+        self.rules_fault.map_or(Ok(()), Err)?;
         let missing = (404, "NoSuchLifecycleConfiguration");
         let prefix = self.expiring_prefix.ok_or(missing)?;
         Ok(Bytes::from(format!(

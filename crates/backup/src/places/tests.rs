@@ -170,3 +170,16 @@ async fn file_counts_as_archived_only_if_it_cannot_be_read() {
         assert_eq!(found.as_deref(), Some(archived));
     }
 }
+
+#[tokio::test]
+async fn versions_go_only_if_the_server_reports_that_it_has_no_rules() {
+    for (fault, versions_left) in [((400, "ExpiredToken"), 2), ((501, "NotImplemented"), 0)] {
+        let server = Arc::new(S3Server::default());
+        server.0.lock().is_versioned = true;
+        server.0.lock().rules_fault = Some(fault);
+        let store = server.open();
+        store.put("a", "content".into()).await.unwrap();
+        store.delete("a").await.unwrap();
+        assert_eq!(server.0.lock().objects["own/a"].len(), versions_left);
+    }
+}

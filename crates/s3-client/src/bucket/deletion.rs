@@ -41,7 +41,7 @@ pub enum VersionRules {
     ExpireSome,
     /// A rule expires all of them.
     ExpireAll,
-    /// The key may not read the rules, so the versions stay.
+    /// The server refuses to return the rules, so the versions stay.
     Unreadable,
 }
 
@@ -96,8 +96,9 @@ impl Bucket {
         let rules = match self.client.send(request).await {
             Ok(response) => effect_of_rules(&response.body, &self.prefix),
             Err(error) => match error.status().map(|status| status.as_u16()) {
-                Some(401 | 403) => VersionRules::Unreadable,
-                Some(400 | 404 | 405 | 501) => VersionRules::Absent,
+                // AWS returns 400 for an expired token.
+                Some(400 | 401 | 403) => VersionRules::Unreadable,
+                Some(404 | 405 | 501) => VersionRules::Absent,
                 _ => return Err(error.into()),
             },
         };
