@@ -321,7 +321,7 @@ fn dry_run_shows_each_change_with_the_objects_that_are_due_and_makes_none() {
 
     let stricter = file.replace("99999", "1").replace("7777", "8888");
     write(&options, "store.yaml", stricter);
-    store.reload("deletes what is due");
+    store.reload("deletes existing objects");
     assert_contains(
         &store.setting("photos", "lifecycle").1,
         &["<Days>99999<", "Days>8888<"],
@@ -329,7 +329,7 @@ fn dry_run_shows_each_change_with_the_objects_that_are_due_and_makes_none() {
     let before = store.buckets();
     let unconfirmed = store.server.admin(&["provision", &path]);
     assert_eq!(unconfirmed.status.code(), Some(1));
-    assert_contains(&unconfirmed.stderr, &["deletes what is due", "--yes"]);
+    assert_contains(&unconfirmed.stderr, &["deletes existing objects", "--yes"]);
     assert_eq!(store.buckets(), before);
 
     assert_contains(
@@ -438,7 +438,8 @@ fn lower_protection_of_a_bucket_with_objects_needs_consent() {
         ("site, versioning: false", 1),
         ("site, policy: none", 1),
         ("site, policy: download", 2),
-        ("site, expiry: [{days: 30}], tags: {a: b}", 0),
+        ("site, expiry: [{days: 30}]", 1),
+        ("site, expiry: [{prefix: b, days: 30}], tags: {a: b}", 0),
         ("vault, policy: download", 0),
         ("vault, lock: true", 1),
         ("vault, lock: {mode: compliance, days: 1}", 1),

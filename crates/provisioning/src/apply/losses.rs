@@ -198,7 +198,7 @@ async fn take_from_bucket(
     Ok(losses)
 }
 
-/// Describes the versions that a rule would delete at once, unless the bucket has such a rule already.
+/// Describes the existing versions that a rule would delete, now or later, unless the bucket has such a rule already.
 async fn of_rule(
     buckets: &BucketAdmin,
     rule: &ExpiryRule,
@@ -208,8 +208,8 @@ async fn of_rule(
     let expiry = Expiry::from(rule).beyond(&current.settings)?;
     let due = buckets.count_due(&current.bucket, expiry, deadline).await;
     let prefix = &rule.prefix;
-    (due.objects > 0 || due.old_versions > 0 || !due.is_complete)
-        .then(|| format!("the expiry with the prefix {prefix:?} deletes what is due: {due}"))
+    (due.examined > 0 || !due.is_complete)
+        .then(|| format!("the expiry with the prefix {prefix:?} deletes existing objects: {due}"))
 }
 
 /// Returns a rule that deletes only what both `rule` and the bucket's present rule do, for the wait for consent.
