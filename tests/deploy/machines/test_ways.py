@@ -35,16 +35,16 @@ class Ways(unittest.TestCase):
             "down none none running minority some": "compare",
             "empty none none running majority some": "compare",
             "empty none none stopped majority some": "compare",
-            "empty restored none running majority some": "resume",
+            "empty begun none running majority some": "compare",
             "down none from stopped minority some": "compare",
             "down none none stopped minority none": "backup",
             "down none from stopped majority none": "start",
             "down none point stopped majority none": "backup",
             "unreadable none point running majority some": "backup",
-            "down begun point stopped minority none": "resume",
-            "down restored none running majority some": "report",
+            "down begun point stopped minority none": "backup",
+            "down begun none running majority some": "report",
             "down begun none stopped majority some": "start",
-            "down begun point stopped majority some": "resume",
+            "down begun point stopped majority some": "backup",
             "works begun none running majority some": "ending",
             "down ready point stopped minority none": "start",
             "works ready point running majority some": "ending",
@@ -56,7 +56,7 @@ class Ways(unittest.TestCase):
         product = list(
             itertools.product(
                 ("works", "unreadable", "empty", "down"),
-                ("none", "begun", "restored", "ready"),
+                ("none", "begun", "ready"),
                 ("none", "from", "point"),
                 ("running", "stopped"),
                 ("majority", "minority"),
@@ -69,8 +69,6 @@ class Ways(unittest.TestCase):
             is_intact = cluster in {"works", "unreadable"} or (cluster, metadata) == ("down", "majority")
             if is_intact and wish != "point":
                 self.assertIn(way, ("ending", "start", "report"), facts)
-            elif cluster in {"down", "empty"} and stage in {"begun", "restored"}:
-                self.assertEqual(way, "resume", facts)
             elif wish == "point" and stage != "ready":
                 self.assertEqual(way, "backup", facts)
 
@@ -114,7 +112,7 @@ class Ways(unittest.TestCase):
             """
             self.assertEqual(call("eval", script), state, output)
 
-    def recover(self, *replicas: str, plan: str = "", is_locked: bool = False) -> subprocess.CompletedProcess:
+    def recover(self, *replicas: str, is_locked: bool = False) -> subprocess.CompletedProcess:
         """Runs `recover --yes` for machines that return no status. Each call that may change a machine is printed."""
         descriptions = {
             "intact": "has_metadata yes\nmembers m0 m1 m2",
@@ -127,8 +125,6 @@ class Ways(unittest.TestCase):
         directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
         (directory / "id").write_text("7d")
         (directory / "members").touch()
-        if plan:
-            (directory / "recovery").write_text(f"{plan} m0 2027-01-01T00:00:00Z - - m0 m1 m2\n")
         if is_locked:
             descriptor = os.open(directory, os.O_RDONLY)
             self.addCleanup(os.close, descriptor)
@@ -151,7 +147,7 @@ class Ways(unittest.TestCase):
                 describe_store) cat {directory}/$1 ;;
                 status) return 1 ;;
                 explain_outage) echo the cause ;;
-                start_enabled_roles) ;;
+                start_enabled_roles | replica_stamp) ;;
                 *) echo "changed by $2" ;;
                 esac
             }}
@@ -177,22 +173,6 @@ class Ways(unittest.TestCase):
             self.assertEqual(result.returncode, 2, (replicas, result.stderr))
             self.assertIn("m0:\n  the cause", result.stdout, replicas)
             self.assertNotIn("changed by", result.stdout, replicas)
-
-    def test_abandoned_plan_rebuilds_no_intact_majority(self) -> None:
-        for plan in ("begun replica", "restored disks", "begun everything", "restored everything"):
-            for replica in ("intact", "stopped"):
-                result = self.recover(replica, replica, "wiped", plan=plan)
-                self.assertIn("is not continued", result.stdout, (plan, replica))
-                self.assertNotIn("changed by", result.stdout, (plan, replica))
-
-    def test_interrupted_recovery_goes_on(self) -> None:
-        for plan, replicas in (
-            ("begun replica", "stopped wiped wiped"),
-            ("restored replica", "unregistered unregistered unregistered"),
-            ("restored disks", "unregistered stopped wiped"),
-            ("restored everything", "unregistered wiped wiped"),
-        ):
-            self.assertIn("changed by set_aside", self.recover(*replicas.split(), plan=plan).stdout, plan)
 
     def test_recovery_waits_for_another_command_in_the_directory(self) -> None:
         result = self.recover("intact", "wiped", "wiped", is_locked=True)

@@ -1,10 +1,12 @@
 # `recover`, which brings a cluster back. Its functions share the variables of `recover`, and ways.sh makes the choices.
 #
-# Before the first file is moved, the plan goes into the file `recovery` of the directory, so that the same command can
-# go on after an interruption. It has one line: STAGE SOURCE MACHINE TIME POINT WISH MEMBERS…. The stages are:
+# No plan is ever resumed: after an interruption, the same command decides afresh from what the machines have. The steps
+# allow that, because the best copy is restored before any other is set aside.
 #
-# - begun: the operator has agreed
-# - restored: the metadata is restored on MACHINE, or for a backup all machines are emptied
+# The file `recovery` of the directory keeps what the machines no longer show. It has one line:
+# STAGE SOURCE TIME POINT WISH STAMPS…. The stamps are those of `stamp_void_replicas`. The stages are:
+#
+# - begun: the operator has agreed, and files may have been moved
 # - ready: only the start is left, and the question whether this is the real store
 # shellcheck shell=bash
 
@@ -15,7 +17,7 @@ recover() {
     [[ $# -ge 1 && $1 != -* ]] || wrong_usage
     local directory=$1 from='' point='' secret_file='' ca='' bucket=() flags=() machines=() metas=() problems=()
     local stage=none source='' target='' until='' number=- typed=- way='' ending=null code=0
-    local cluster='' contact='' planned_members=''
+    local cluster='' contact='' void_stamps='' empty_nodes=()
     local -A facts=()
     shift
     read_recover_arguments "$@"
@@ -29,18 +31,17 @@ recover() {
         list_backups
         return
     fi
-    read_plan
+    read_record
     judge_cluster
     way=$(choose_way "$cluster" "$stage" "$(backup_wish)" "$(roles_state)" "$(metadata_state)" "$(data_state)")
     if [[ $way == start || $way == report ]]; then report_missing_disks; fi
     if [ "$way" = start ]; then start_stopped_roles; fi
-    if [ "$way" = ending ]; then check_plan_is_done; fi
+    if [ "$way" = ending ]; then check_restore_is_done; fi
     if [ "$way" = report ]; then report_cause; fi
     if [ "$way" = compare ]; then compare_sources; fi
     case $way in
     backup) propose_backup ;;
     metadata) propose_metadata ;;
-    resume) propose "The recovery to the state of $until was interrupted." "Go on with it." "$(loss_of_time)" ;;
     esac
     [ "$way" = ending ] || carry_out_plan
     end_recovery
@@ -120,32 +121,27 @@ survey_store() {
     [ ${#metas[@]} -gt 0 ] || stop_at_problems
 }
 
-# Reads the plan of an earlier recovery, unless the operator now names another point.
-read_plan() {
+# Reads the record of an earlier recovery. Its stage does not count if the operator now names another point.
+read_record() {
     [ -f "$directory/recovery" ] || return 0
-    read -r stage source target until number typed planned_members <"$directory/recovery"
+    read -r stage source until number typed void_stamps <"$directory/recovery"
     if [[ -n $point && $point != "$typed" ]]; then stage=none; fi
-    [[ $stage == begun || $stage == restored ]] || until='' planned_members=''
+    [[ $stage,$source == begun,everything ]] || until=''
 }
 
-# Ends the script if a cluster runs although files were moved for a plan that has not reached its start. After a reboot,
-# emptied machines create a new cluster, which is healthy.
-check_plan_is_done() {
-    [[ $stage == restored || $stage,$source == begun,everything ]] || return 0
+# Ends the script if a cluster runs although the restore of a backup has not reached its start. After a reboot, emptied
+# machines create a new cluster, which is healthy.
+check_restore_is_done() {
+    [[ $stage,$source == begun,everything ]] || return 0
     echo "The recovery to the state of $until was interrupted. The cluster that runs now may be empty or outdated."
-    if [ "$source" = everything ]; then
-        echo "To go on, repeat the command with --point $number."
-    else
-        echo "To go on, run 'systemctl stop cairn-cluster.target' on all machines, and repeat the command."
-        echo 'That rebuilds nothing while most copies of the metadata are intact.'
-    fi
+    echo "To go on, repeat the command with --point $number."
     echo "If the cluster is right as it is, delete $directory/recovery."
     finish 2
 }
 
 record_stage() {
     stage=$1
-    echo "$stage $source $target $until $number $typed $(remembered_members)" >"$directory/recovery.new"
+    echo "$stage $source $until $number $typed $void_stamps" >"$directory/recovery.new"
     sync "$directory/recovery.new"
     mv "$directory/recovery.new" "$directory/recovery"
     sync "$directory"
@@ -170,24 +166,28 @@ roles_state() {
 # Succeeds if a machine's replica is proven to be lost. The second argument has the members that other nodes remember.
 is_replica_lost() {
     [ -z "${facts[$1 is_unreachable]:-}${facts[$1 has_leader]:-}" ] || return 1
+    if is_among "${facts[$1 stamp]:-none}" "$void_stamps"; then return 0; fi
     # A machine that the operator has deleted from the directory has no facts.
     [[ -z ${facts[$1 has_metadata]:-} || -n ${facts[$1 is_damaged]:-}${facts[$1 is_new]:-} ]] ||
         # An emptied node joins the cluster of a survivor, but cannot register without a majority.
         [[ -n $2 && -z ${facts[$1 members]:-} ]]
 }
 
-# Prints the members of the cluster according to its nodes. A restore may replace the last node that has this list, so
-# the plan keeps it too.
-remembered_members() {
-    local machine remembered=$planned_members
-    for machine in "${metas[@]}"; do remembered=${facts[$machine members]:-$remembered}; done
-    echo "$remembered"
+# Notes the stopped replicas that belong to an empty cluster, or have never been part of a working one. After the next
+# steps they would look intact. A replica that gets any change has another stamp, and counts again.
+stamp_void_replicas() {
+    local machine
+    for machine in $(machines_with has_metadata); do
+        if is_among "$machine" "${empty_nodes[@]}" || [ -z "${facts[$machine members]:-}" ]; then
+            void_stamps+=" $(on "$machine" replica_stamp </dev/null)"
+        fi
+    done
 }
 
 # Prints majority if most metadata nodes may have an intact replica, and otherwise minority.
 metadata_state() {
-    local machine remembered members intact=0
-    remembered=$(remembered_members)
+    local machine remembered='' members intact=0
+    for machine in "${metas[@]}"; do remembered=${facts[$machine members]:-$remembered}; done
     members=("$directory"/meta/*)
     [ -z "$remembered" ] || read -ra members <<<"$remembered"
     for machine in "${members[@]##*/}"; do
@@ -207,17 +207,20 @@ read_status() {
     [[ $status == '{'* ]] && tr -d ' \n' <<<"$status"
 }
 
-# Sets `cluster` to the state that the first metadata node with a leader reports, and `contact` to that node. Fails if
-# the cluster is down or empty for all of them.
+# Sets `cluster` to the state that the first metadata node with a leader reports, and `contact` to that node. The cluster
+# is empty only if most nodes report that. Fails if it is down or empty.
 ask_metadata_nodes() {
-    local worst=down
-    for contact in "${metas[@]}"; do
-        cluster=$(cluster_state "$contact")
-        [[ $cluster == down || $cluster == empty ]] || return 0
-        [ "$cluster" = down ] || worst=empty
+    local machine state
+    cluster=down contact=${metas[0]} empty_nodes=()
+    for machine in "${metas[@]}"; do
+        state=$(cluster_state "$machine")
+        case $cluster,$state in
+        *,empty) empty_nodes+=("$machine") ;;
+        down,works | down,unreadable) cluster=$state contact=$machine ;;
+        esac
     done
-    cluster=$worst contact=${metas[0]}
-    return 1
+    if ((2 * ${#empty_nodes[@]} > ${#metas[@]})); then cluster=empty; fi
+    [[ $cluster != down && $cluster != empty ]]
 }
 
 # Repeats `ask_metadata_nodes` for long enough to outlast an election, a start, and the first registration of a disk.
@@ -269,9 +272,6 @@ report_cause() {
         echo "$machine:"
         on "$machine" explain_outage "$machine" "${peers[@]}" </dev/null 2>&1 | sed 's/^/  /' || true
     done
-    if [[ $stage == begun || $stage == restored ]]; then
-        echo "So the unfinished recovery to the state of $until is not continued. Its plan is $directory/recovery."
-    fi
     echo 'Nothing was rebuilt. Remove the cause, and repeat the command.'
     finish 2
 }
@@ -288,6 +288,7 @@ compare_sources() {
     propose "Most metadata nodes have lost their files, or these are damaged." \
         "Stop it, and compare the copies of its metadata with their backups. The next step needs another yes." ''
     offer_disks
+    stamp_void_replicas
     facts[source is_compared]=yes
     from_disks=$(on "${metas[0]}" restore_metadata --from-disks --dry-run </dev/null 2>&1) || true
     sources+=$(judge_source <<<"$from_disks" | sed "s/$/ disks ${metas[0]}/")$'\n'
@@ -438,9 +439,7 @@ restore_everything() {
     local machine
     echo "Stopping the cluster."
     on_all stop_enabled_roles
-    # This is repeated after an interruption, because emptied machines may have created a new cluster since.
     on_all set_aside metadata data
-    record_stage restored
     for machine in "${metas[@]}"; do
         [ -z "$secret_file" ] || on "$machine" name_bucket "$ca" "destination=$from" "${bucket[@]}" <"$secret_file"
     done
@@ -450,13 +449,9 @@ restore_everything() {
 
 restore_only_metadata() {
     local machine output
-    if [ "$stage" = begun ]; then
-        [[ $way != resume ]] || offer_disks
-        output=$(on "$target" restore_metadata "--from-$source" --accept-loss </dev/null) ||
-            fail "the metadata is not restored. Remove the cause, and repeat the command"
-        sed -n '/^Next:/q; p' <<<"$output"
-        record_stage restored
-    fi
+    output=$(on "$target" restore_metadata "--from-$source" --accept-loss </dev/null) ||
+        fail "the metadata is not restored. Remove the cause, and repeat the command"
+    sed -n '/^Next:/q; p' <<<"$output"
     on_all stop_enabled_roles
     for machine in "${metas[@]}"; do
         [ "$machine" = "$target" ] || on "$machine" set_aside metadata </dev/null

@@ -328,6 +328,11 @@ own_meta_settings() {
     sed "/^$section_start/,/^$section_end/d" "$settings/meta.toml"
 }
 
+# Prints a checksum of the replica's node, cluster, log positions and members. It changes with each entry of the log.
+replica_stamp() {
+    { cat "$(paths_in meta directory)"/{NODE,WATERMARK,db/members} 2>/dev/null || true; } | sha256sum | cut -c 1-32
+}
+
 # Prints facts about the store on this machine, as `describe` does.
 describe_store() {
     local role metadata
@@ -338,6 +343,7 @@ describe_store() {
     [ -f "$settings/meta.toml" ] || return 0
     metadata=$(paths_in meta directory)
     if [ -d "$metadata/db" ] || [ -d "$metadata/salvage" ]; then echo 'has_metadata yes'; fi
+    echo "stamp $(replica_stamp)"
     if [ -e "$metadata/DAMAGED" ]; then echo 'is_damaged yes'; fi
     if grep -qsx 'cluster none' "$metadata/NODE"; then echo 'is_new yes'; fi
     if cairn healthcheck --config "$settings/meta.toml" &>/dev/null; then echo 'has_leader yes'; fi

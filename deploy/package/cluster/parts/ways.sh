@@ -1,29 +1,27 @@
 # The choices of `recover`. These functions depend only on their arguments and their input.
 # shellcheck shell=bash
 
-# Prints the way that loses least: ending, start, report, resume, compare or backup. The arguments are:
+# Prints the way that loses least: ending, start, report, compare or backup. The arguments are:
 #
 # 1. the cluster: works, unreadable (it works, but lacks disks for some objects), empty (new, beside disks with data),
 #    or down (no status, or no leader)
-# 2. the stage of an earlier recovery: none, begun, restored, or ready (only the start was left)
+# 2. the stage of an earlier recovery: none, begun, or ready (only the start was left)
 # 3. the operator's wish for a backup: none, from, or point
 # 4. the enabled roles: running, or stopped if any is
 # 5. the metadata nodes that may have an intact replica: majority or minority
 # 6. the disks that have data: some or none
 #
-# Only a named point replaces an intact majority. Disks without data may just not be mounted, and the plan of an earlier
-# recovery may be long abandoned. The replicas of an empty cluster are not those of the store.
+# Only a named point replaces an intact majority. Disks without data may just not be mounted. The replicas of an empty
+# cluster are not those of the store. An earlier recovery may be long abandoned, so its stage never leads to a rebuild.
 choose_way() {
     local cluster=$1 stage=$2 wish=$3 roles=$4 metadata=$5 data=$6
     case $cluster,$stage,$wish,$roles,$metadata,$data in
     *,ready,*,stopped,*,*) echo start ;;
     works,ready,* | unreadable,ready,*) echo ending ;;
-    down,begun,point,* | down,restored,point,* | empty,begun,* | empty,restored,*) echo resume ;;
     *,point,*) echo backup ;;
     works,* | unreadable,*) echo ending ;;
     down,*,running,majority,*) echo report ;;
     down,*,stopped,majority,*) echo start ;;
-    down,begun,* | down,restored,*) echo resume ;;
     *,none) echo backup ;;
     *) echo compare ;;
     esac
