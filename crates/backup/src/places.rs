@@ -43,7 +43,7 @@ impl Location {
     }
 
     /// Returns the path, or the URL with its server: the same bucket on another server is another place.
-    pub(crate) fn full_name(&self) -> String {
+    pub fn full_name(&self) -> String {
         match self {
             Self::Directory(path) => path.display().to_string(),
             Self::Bucket { client, authority } => format!("{} at {authority}", client.location()),

@@ -73,8 +73,8 @@ pub struct PlaceRecord {
     pub location: String,
     /// URL that the settings have for a tier instead, although the tier's copies are not there.
     pub empty_location: Option<String>,
-    /// Whether an operator has agreed to the next change of a tier's URL.
-    pub may_move: bool,
+    /// URL that an operator has agreed to as the next one of a tier.
+    pub agreed_location: Option<String>,
     /// Beginning or promotion after which an operator has confirmed that no other copy of the store uses the tier.
     pub exclusive_ms: u64,
     /// Name of the file in which the store has last seen or written its mark.
@@ -295,7 +295,7 @@ impl PlaceObstacle {
         let location = &place.location;
         match self {
             Self::Missing if let Some(empty) = &place.empty_location => format!(
-                "the archived objects of {name} were stored in {location}, but are not found in {empty}, which the \
+                "the archived objects of {name} were stored in {location}, but are not all found in {empty}, which the \
                  settings now name, so nothing is written to the tier or deleted from it: put the former address \
                  back, or copy the objects; if they are lost for good, run `cairn admin accept-place {name}`"
             ),

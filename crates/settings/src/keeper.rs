@@ -44,6 +44,9 @@ pub trait RunningParts: Send + Sync {
     /// Uses the places and channels of a trial once, and returns a line for each. Changes no running part.
     fn try_out(&self, trial: Trial) -> BoxFuture<'_, Result<Vec<String>, String>>;
 
+    /// Returns the name by which the record of a tier's place identifies this bucket; `None` if it is unusable.
+    fn location_of(&self, tier: RemoteBucket) -> BoxFuture<'_, Option<String>>;
+
     /// Returns those of `copies` that the bucket of a tier lacks. Changes nothing there.
     fn find_missing(
         &self,

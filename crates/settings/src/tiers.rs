@@ -75,8 +75,10 @@ impl Keeper {
         for tier in &relocated(record, next) & &names(next) {
             let allowed = async {
                 let name = section(tier);
-                if let Some(mut place) = History::load(&records).await?.places.remove(&name) {
-                    place.may_move = true;
+                let settings = self.config_of(next, Area::Tiers)?.tiers.remove(tier);
+                let place = History::load(&records).await?.places.remove(&name);
+                if let Some((settings, mut place)) = settings.zip(place) {
+                    place.agreed_location = self.running.location_of(settings).await;
                     place.store(&records, &name).await?;
                 }
                 Ok::<_, ChangeError>(())

@@ -10,7 +10,7 @@ use cairn_cluster_client::meta::HostedKind;
 use cairn_config::store_wide::Area;
 use cairn_config::{Config, RemoteBucket};
 use cairn_meta::{HostedService, Meta};
-use cairn_runtime::{SharedClock, Tasks};
+use cairn_runtime::{SharedClock, Tasks, threads};
 use cairn_settings::{
     Change, ChangeOutcome, Copies, Keeper, KeeperParts, ProcessKind, RunningParts, SettingsView,
     Trial,
@@ -23,6 +23,7 @@ use crate::backup::check_node;
 use crate::clients::attempts::Attempts;
 use crate::clients::remotes::Remotes;
 use crate::services::Services;
+use crate::settings::backup::bucket_location;
 
 /// Store-wide settings of one process, as its metadata nodes see them. The nodes open before the keeper exists.
 pub struct SettingsService {
@@ -158,6 +159,13 @@ impl RunningParts for ProcessParts {
         Box::pin(async move {
             let tried = Box::pin(self.try_area(trial)).await;
             tried.map_err(|error| cairn_admin_api::printable::line(&format!("{error:#}")))
+        })
+    }
+
+    fn location_of(&self, tier: RemoteBucket) -> BoxFuture<'_, Option<String>> {
+        Box::pin(async move {
+            let location = threads::spawn_blocking(move || bucket_location(&tier)).await;
+            Some(location.ok()?.ok()?.full_name())
         })
     }
 

@@ -250,7 +250,7 @@ pub(crate) async fn accept_place(
     }
     let accepted = PlaceRecord {
         mark: None,
-        may_move: record.empty_location.is_some(),
+        agreed_location: record.empty_location.clone(),
         exclusive_ms: if takes_inherited {
             history.latest_event_ms()
         } else {

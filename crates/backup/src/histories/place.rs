@@ -110,8 +110,9 @@ struct Progress {
     passed: Option<(Duration, Access)>,
     /// Folder of the former history, which a backup that was under way must not change any more.
     closed_folder: Option<String>,
-    /// Names of some copies that a tier must have at a new location; `None` until they are needed.
-    sample: Option<Vec<String>>,
+    /// Names of some copies that a tier must have at a new location, each with whether a version refers to it;
+    /// `None` until they are needed.
+    sample: Option<Vec<(String, bool)>>,
 }
 
 impl Place {

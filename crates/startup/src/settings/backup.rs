@@ -74,7 +74,8 @@ pub(crate) fn tier_locations(config: &Config) -> Result<BTreeMap<String, Locatio
         .collect()
 }
 
-fn bucket_location(settings: &RemoteBucket) -> Result<Location> {
+/// Returns the place that is a bucket. Reads the files of keys. Blocks.
+pub(crate) fn bucket_location(settings: &RemoteBucket) -> Result<Location> {
     let client = remotes::bucket(settings)?;
     let server = settings.server()?;
     let authority = server.authority().map_or("", http::uri::Authority::as_str);

@@ -12,7 +12,7 @@ const SAMPLE_LEN: usize = 16;
 
 impl Place {
     /// Enters the present location in `record`, and returns whether the store may use it. The record of a tier keeps
-    /// its former location for as long as none of the copies is found at the new one.
+    /// its former location for as long as a sample of its copies is not found at the new one.
     pub(super) async fn enter_location(
         &self,
         connection: &Connection,
@@ -21,13 +21,12 @@ impl Place {
         record: &mut PlaceRecord,
     ) -> Result<bool> {
         if record.location == self.location {
-            // The operator may have put the former address back with a command.
-            record.may_move &= record.empty_location.take().is_none();
+            record.empty_location = None;
             return Ok(true);
         }
         if let Kind::Tier(tier) = &self.kind
             && !record.location.is_empty()
-            && !record.may_move
+            && record.agreed_location.as_ref() != Some(&self.location)
         {
             // Only the regular check repeats the lookups.
             let is_known =
@@ -40,14 +39,14 @@ impl Place {
         }
         record.location.clone_from(&self.location);
         record.empty_location = None;
-        record.may_move = false;
+        record.agreed_location = None;
         record.exclusive_ms = 0;
         record.mark = None;
         record.obstacle = None;
         Ok(true)
     }
 
-    /// Whether the metadata places copies in the tier, and no lookup finds one.
+    /// Whether the metadata places copies in the tier, and the lookups miss one of a sample.
     async fn lacks_copies(
         &self,
         connection: &Connection,
@@ -63,22 +62,23 @@ impl Place {
             }
             let contents = inventory.tiers.remove(tier).unwrap_or_default();
             let mut sample = Vec::from_iter(contents.sample);
-            // A copy without a version may never have been written.
             sample.sort_by_key(|(_, len)| len.is_none());
-            let names = sample.into_iter().take(SAMPLE_LEN).map(|(id, _)| {
+            let names = sample.into_iter().take(SAMPLE_LEN).map(|(id, len)| {
                 let tier = tier.to_owned();
-                RemoteCopy { id, tier }.name()
+                (RemoteCopy { id, tier }.name(), len.is_some())
             });
             progress.sample = Some(names.collect());
         }
-        for name in progress.sample.iter().flatten() {
+        let mut has_found_one = false;
+        for (name, has_version) in progress.sample.iter().flatten() {
             match self.files.get_range(name, 0..1).await {
-                Ok(Some(_)) => return Ok(false),
-                Ok(None) => {}
-                // The probe of the tier reports the failure.
-                Err(_) => break,
+                Ok(Some(_)) => has_found_one = true,
+                // A copy without a version may never have been written.
+                Ok(None) if !has_version => {}
+                // The probe of the tier reports a failure.
+                Ok(None) | Err(_) => return Ok(true),
             }
         }
-        Ok(true)
+        Ok(!has_found_one)
     }
 }
