@@ -99,7 +99,7 @@ other encryption
 other policy
 405 MethodNotAllowed
 + obstacle policy: cannot be read
-+ with --skip policy
++ add --skip policy
 
 skipping policy
 400 InvalidRequest
