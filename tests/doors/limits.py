@@ -349,11 +349,13 @@ def check_connections(home: Path, outside: Outside) -> Iterator[str]:
             "another team": other.request("HEAD", elsewhere.name),
             "a call of IAM by the team's root": root.action("iam:ListUsers"),
         }
+        root.request("PUT", visit.path("large"), body=bytes(8 << 20)).send()
         upload = elsewhere.hold(other.request("PUT", elsewhere.path("slow"), body=CONTENT), 0)
         for way, request, sent_len in (
             ("idle connections", leaked.request("HEAD", visit.name), None),
             ("uploads", leaked.request("PUT", visit.path("slow"), body=CONTENT), 0),
             ("unsigned uploads", anonymous.request("PUT", visit.path("slow"), body=CONTENT), 0),
+            ("unread downloads", leaked.request("GET", visit.path("large")), None),
             ("unfinished calls of IAM", leaked.action("iam:ListUsers"), 0),
         ):
             with visit.held:

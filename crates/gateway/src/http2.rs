@@ -52,7 +52,7 @@ struct ConnectionActivity {
     started: AtomicU64,
     finished: AtomicU64,
     responses: Mutex<Vec<Weak<ReadProgress>>>,
-    /// Signal that a response was produced while the gateway is draining.
+    /// Signal that a response was produced while the gateway is draining, or needs the connection's slot.
     last_response: Notify,
     uploads: Arc<UploadMeter>,
 }
@@ -189,7 +189,7 @@ where
                 Ok(response) => response.map(|body| activity.watch(body)),
                 Err(Disconnect) => return reply.send_reset(Reason::INTERNAL_ERROR),
             };
-            if gateway.is_draining() {
+            if source.is_ending() || gateway.is_draining() {
                 activity.last_response.notify_one();
             }
             drop(active);

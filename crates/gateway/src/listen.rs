@@ -2,6 +2,8 @@
 
 mod connection_use;
 mod displacement;
+mod flush_watch;
+mod places;
 mod slots;
 
 use std::convert::Infallible;
@@ -38,7 +40,9 @@ use crate::request_body::UnreadFlag;
 use crate::slow_reader::SlowReaderGuard;
 use crate::tls::{Protocols, Tls, cipher_suite, encryption, is_http_2};
 use crate::{Gateway, framing, http2, pipeline};
-pub(crate) use connection_use::{ConnectionUse, Holder};
+pub(crate) use connection_use::{ConnectionUse, NoPlace};
+use flush_watch::FlushWatch;
+pub(crate) use places::Holder;
 use slots::ConnectionSlot;
 pub use slots::ConnectionSlots;
 
@@ -353,6 +357,8 @@ impl ConnectionServer {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let source = source.on_listener(self.kind, Arc::clone(&self.requests));
+        let connection = &*self.requests;
+        let stream = FlushWatch { stream, connection };
         if is_http_2 {
             let gateway = Arc::clone(&self.gateway);
             Ok(http2::drive(stream, gateway, source, &self.tasks, shutdown).await?)
@@ -387,7 +393,7 @@ impl ConnectionServer {
                 let served = gateway.serve(request, source).await;
                 // Draining the body only serves to deliver a response, so it is skipped if there is none.
                 let mut response = served.inspect_err(|_| unread.clear())?;
-                if unread.get() || is_last || gateway.is_draining() {
+                if unread.get() || is_last || source.is_ending() || gateway.is_draining() {
                     // The connection ends here, for example because the rest of the body is still in it.
                     // Without `Connection: close`, the client would send another request and treat the closed
                     // connection as a failure.

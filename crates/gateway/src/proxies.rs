@@ -135,10 +135,15 @@ impl ConnectionSource {
     }
 
     /// Notes the start of a request, and returns the record in which it has to end; `None` within the process.
-    pub(crate) fn begin_request(&self) -> Option<Arc<ConnectionUse>> {
+    pub(crate) fn begin_request(&self, is_retry: bool) -> Option<Arc<ConnectionUse>> {
         let requests = self.requests.as_ref()?;
-        requests.begin_request();
+        requests.begin_request(is_retry);
         Some(Arc::clone(requests))
+    }
+
+    /// Whether the connection has to end after the next response, to free its slot.
+    pub(crate) fn is_ending(&self) -> bool {
+        (self.requests.as_deref()).is_some_and(ConnectionUse::is_ending)
     }
 
     /// Records the cipher suite of the gateway's socket, unless it may be that of a proxy.

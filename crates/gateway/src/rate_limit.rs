@@ -22,6 +22,7 @@ use cairn_runtime::Tasks;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use futures::{FutureExt, TryFutureExt};
+use http::HeaderMap;
 use http::request::Parts;
 
 use self::batch::BatchSender;
@@ -33,10 +34,10 @@ pub(crate) use self::rates::Rates;
 use crate::Gateway;
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::authorize::{BucketAccess, RequestCaller};
-use crate::listen::Holder;
+use crate::listen::{Holder, NoPlace};
 use crate::ops::OperationContext;
 use crate::origin::RequestOrigin;
-use crate::request_log::note;
+use crate::request_log;
 
 impl Gateway {
     /// Starts the task without which the rates of accounts do not apply.
@@ -45,17 +46,24 @@ impl Gateway {
     }
 
     /// Counts a request toward the rate of the account that has signed it, and of the signer's namespace of Kubernetes.
-    /// Also counts its connection for the signer.
+    /// Before that, waits for a place among the connections.
     ///
     /// # Errors
-    /// `SlowDown`, or the metadata is unavailable.
+    /// `SlowDown`, the key or session is revoked during the wait, or the metadata is unavailable.
     pub(crate) async fn charge_signer(
         &self,
         parts: &Parts,
         signer: &Signer,
         class: RateClass,
     ) -> Result<(), ApiError> {
-        note::holder(Holder::of_signer(signer, class));
+        let owner = owner_of(&signer.credential.identity);
+        if take_place(Holder::of_signers(&owner), class).await? {
+            let identity = self.identities.running_identity(signer).boxed().await?;
+            // The retry is authorized with the changed rights.
+            if identity != signer.credential.identity {
+                return Err(RateError::Exceeded.into());
+            }
+        }
         let rates = self.limits.rates_of_signer(Some(signer));
         if rates.is_empty() {
             return Ok(());
@@ -95,6 +103,24 @@ impl Gateway {
         let of_signer = self.limits.rates_of_signer(caller.signer.as_deref());
         of_signer.and(access.map_or_default(BucketAccess::charged_rates))
     }
+}
+
+/// Waits until the current request may start within the limit on connections. Returns whether it has waited, so
+/// that its rights may have ended meanwhile.
+///
+/// # Errors
+/// `SlowDown`.
+pub(crate) async fn take_place(holder: Holder, class: RateClass) -> Result<bool, ApiError> {
+    let Some(connection) = request_log::connection() else {
+        return Ok(false);
+    };
+    let admitted = connection.admit(holder, class).await;
+    admitted.map_err(|NoPlace| RateError::Exceeded.into())
+}
+
+/// Whether an SDK has marked the request as a retry.
+pub(crate) fn is_retry(headers: &HeaderMap) -> bool {
+    transfers::attempt(headers) > 1
 }
 
 /// Returns the namespace of Kubernetes that a caller acts for, or else the caller's account or standalone user.

@@ -27,6 +27,7 @@ use crate::authorize::BucketAccess;
 use crate::faults::Disconnect;
 use crate::listen::ConnectionUse;
 use crate::proxies::ConnectionSource;
+use crate::rate_limit::is_retry;
 use crate::request_body::RequestBody;
 use crate::response_body::ResponseBody;
 use crate::usage_metrics::UsageMetrics;
@@ -128,6 +129,13 @@ impl Gateway {
     }
 }
 
+/// Returns the record of the current request's connection; `None` for a call within the process.
+pub(crate) fn connection() -> Option<Arc<ConnectionUse>> {
+    CURRENT
+        .try_with(|current| current.connection.clone())
+        .ok()?
+}
+
 /// Makes the current request also current for `work`, which another task polls.
 pub(crate) fn carry<T>(mut work: BoxFuture<'static, T>) -> impl Future<Output = T> {
     let recording = CURRENT.try_with(Arc::clone).ok();
@@ -153,7 +161,7 @@ impl Recording {
             facts: Mutex::new(facts),
             stopwatch: Stopwatch::start(Arc::clone(&logs.clock), started),
             registration: logs.recorder.begin(Weak::<Self>::clone(recording), started),
-            connection: source.begin_request(),
+            connection: source.begin_request(is_retry(request.headers())),
         })
     }
 
@@ -234,7 +242,7 @@ impl Drop for Recording {
         );
         facts.count_usage(&logs.usage);
         if let Some(connection) = &self.connection {
-            connection.end_request(facts.identity.is_some(), facts.record.sent_bytes);
+            connection.end_request(facts.record.sent_bytes);
         }
         let bucket = facts.logged_bucket();
         let source = facts.logged_copy_source();

@@ -260,8 +260,9 @@ impl BucketAccess {
         tracing::debug!(action = %check.action, %decision, "authorization decided");
         match decision {
             Decision::Allow(grant) => {
-                self.charge_once().await?;
+                // Stored first, because the permission is checked again after a wait.
                 self.state.lock().granted.push(check);
+                self.charge_once().await?;
                 Ok(grant)
             }
             Decision::Deny(reason) => Err(self.denied(&check, &reason)),

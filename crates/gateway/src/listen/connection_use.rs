@@ -1,119 +1,235 @@
 //! Record of a connection's requests, from which follows whether the connection gives way to a new one.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
+use std::time::Duration;
 
-use cairn_identity::Signer;
 use cairn_runtime::{Mutex, timer_now};
-use cairn_types::account::CanonicalId;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::rate_limit::{RateClass, owner_of};
+use super::places::{Holder, Place, Places};
+use crate::rate_limit::RateClass;
 
 /// Length of a response up to which the socket and the first window of HTTP/2 take it at once. The end of a longer
 /// response may still be in the gateway's buffers when its request has ended.
 const SHORT_RESPONSE_LEN: u64 = 16 * 1024;
 
+/// Maximum wait for a place. It is well below the 60 s after which common clients give up.
+const PLACE_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// Requests of one connection.
 #[derive(Debug)]
 pub(crate) struct ConnectionUse {
-    state: Mutex<ConnectionState>,
+    /// Places of each limit that applies to the connection.
+    limits: Vec<Arc<Places>>,
+    /// Locked before any `Places`.
+    record: Mutex<UseRecord>,
     displaced: Notify,
+    rejected: Notify,
 }
 
 /// State of a connection at one moment.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ConnectionState {
-    pub(super) opened_at: Instant,
-    /// Latest start or end of a request.
+    /// Time of the opening, or of the latest start or end of a request.
     pub(super) changed_at: Instant,
-    /// Number of requests in progress.
-    pub(super) running: u32,
-    /// Whether the connection has had a signed request or a long response.
-    pub(super) is_established: bool,
-    /// Holder of the latest request; `None` until a signature is verified or a bucket allows the request.
+    /// Number of requests in progress, including those that wait.
+    pub(super) requests: u32,
+    /// Number of requests that wait for a place.
+    pub(super) waiting: u32,
+    /// Whether the client has marked its latest request as a retry.
+    pub(super) is_retry: bool,
+    /// Holder of the latest request that had a verified signature or a bucket's permission, unless it was rejected.
     pub(super) holder: Option<Holder>,
+    /// Whether the connection has a place, so that it is never displaced.
+    pub(super) has_place: bool,
     /// Whether the connection has been signalled to close.
     pub(super) is_displaced: bool,
 }
 
-/// Groups toward which a connection counts, as hashes, each within the previous one: the owner, the user, and the key
-/// with the class of its request. Addresses are no group, because a load balancer hides them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Holder(pub(super) [u64; 3]);
+/// Error for a request that has not got a place in time.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct NoPlace;
+
+#[derive(Debug)]
+struct UseRecord {
+    state: ConnectionState,
+    /// One place for each limit, or none. All concurrent requests of HTTP/2 share them.
+    places: Vec<Place>,
+    /// Whether the end of a response may still be in the gateway's buffers.
+    is_unflushed: bool,
+    /// Whether the connection ends after its next response.
+    is_ending: bool,
+}
+
+/// Guard that counts a request as waiting until the guard is dropped.
+struct WaitingRequest<'a>(&'a ConnectionUse);
 
 impl ConnectionUse {
-    pub(super) fn new() -> Self {
-        let now = timer_now();
+    pub(super) fn new(limits: Vec<Arc<Places>>) -> Self {
+        let state = ConnectionState {
+            changed_at: timer_now(),
+            requests: 0,
+            waiting: 0,
+            is_retry: false,
+            holder: None,
+            has_place: false,
+            is_displaced: false,
+        };
         Self {
-            state: Mutex::new(ConnectionState {
-                opened_at: now,
-                changed_at: now,
-                running: 0,
-                is_established: false,
-                holder: None,
-                is_displaced: false,
+            limits,
+            record: Mutex::new(UseRecord {
+                state,
+                places: Vec::new(),
+                is_unflushed: false,
+                is_ending: false,
             }),
             displaced: Notify::new(),
+            rejected: Notify::new(),
         }
     }
 
-    pub(crate) fn begin_request(&self) {
-        let mut state = self.state.lock();
-        // A proxy uses one connection for many clients.
-        if state.running == 0 {
-            state.holder = None;
+    pub(crate) fn begin_request(&self, is_retry: bool) {
+        let state = &mut self.record.lock().state;
+        state.requests += 1;
+        state.is_retry = is_retry;
+        state.changed_at = timer_now();
+    }
+
+    /// Gets the connection a place, before a request of `holder` starts its work. A request of the class
+    /// `Administration` never waits: if necessary, it runs without a place. Returns whether the request has waited.
+    /// Cancel safe.
+    ///
+    /// # Errors
+    /// The wait is too long, or a new client needs the slot. The connection ends after the response.
+    pub(crate) async fn admit(&self, holder: Holder, class: RateClass) -> Result<bool, NoPlace> {
+        if self.try_admit(holder)? || class == RateClass::Administration {
+            return Ok(false);
         }
-        state.running += 1;
-        state.changed_at = timer_now();
+        // Boxed to keep the futures of requests small.
+        Box::pin(self.wait_for_place(holder)).await?;
+        Ok(true)
     }
 
-    pub(crate) fn set_holder(&self, holder: Holder) {
-        self.state.lock().holder = Some(holder);
+    pub(crate) fn end_request(&self, sent_bytes: u64) {
+        let mut record = self.record.lock();
+        record.is_unflushed |= sent_bytes > SHORT_RESPONSE_LEN;
+        record.state.requests -= 1;
+        record.state.changed_at = timer_now();
+        record.release_unused_places();
     }
 
-    /// Ends a request. `is_signed` holds only for a verified signature.
-    pub(crate) fn end_request(&self, is_signed: bool, sent_bytes: u64) {
-        let mut state = self.state.lock();
-        state.is_established |= is_signed || sent_bytes > SHORT_RESPONSE_LEN;
-        state.running -= 1;
-        state.changed_at = timer_now();
+    /// Notes that the socket has taken everything that was written.
+    pub(super) fn note_flush(&self) {
+        let mut record = self.record.lock();
+        record.is_unflushed = false;
+        record.release_unused_places();
+    }
+
+    /// Whether the connection has to end after the response that is about to be sent. With other requests running on
+    /// it, that would free no slot.
+    pub(crate) fn is_ending(&self) -> bool {
+        let record = self.record.lock();
+        record.is_ending && (record.state.requests <= 1 || !record.state.has_place)
+    }
+
+    pub(super) fn end_after_response(&self) {
+        self.record.lock().is_ending = true;
     }
 
     pub(super) fn state(&self) -> ConnectionState {
-        *self.state.lock()
+        self.record.lock().state
     }
 
-    /// Signals the connection to close at once.
-    pub(super) fn displace(&self) {
-        self.state.lock().is_displaced = true;
-        self.displaced.notify_one();
+    /// Rejects the waiting requests, or else signals the connection to close at once. Has no effect if the state is no
+    /// longer `expected`.
+    pub(super) fn give_way(&self, expected: ConnectionState) {
+        let state = &mut self.record.lock().state;
+        if *state != expected {
+            return;
+        }
+        if state.waiting > 0 {
+            self.rejected.notify_waiters();
+        } else {
+            state.is_displaced = true;
+            self.displaced.notify_one();
+        }
     }
 
     /// Returns when the connection has to close. Cancel safe.
     pub(super) async fn displaced(&self) {
         self.displaced.notified().await;
     }
+
+    /// Returns whether the connection has a place now.
+    fn try_admit(&self, holder: Holder) -> Result<bool, NoPlace> {
+        let mut record = self.record.lock();
+        record.state.holder = Some(holder);
+        let places = self.limits.iter().map(|limit| limit.try_take(holder));
+        record.keep(|| places.collect())
+    }
+
+    async fn wait_for_place(&self, holder: Holder) -> Result<(), NoPlace> {
+        let rejected = self.rejected.notified();
+        let _waiting = WaitingRequest::new(self);
+        let take_places = async {
+            let mut places = Vec::new();
+            for limit in &self.limits {
+                places.push(limit.take(holder).await);
+            }
+            places
+        };
+        let places = tokio::select! {
+            biased;
+            places = tokio::time::timeout(PLACE_TIMEOUT, take_places) => places.ok(),
+            () = rejected => None,
+        };
+        let mut record = self.record.lock();
+        if record.keep(|| places)? {
+            return Ok(());
+        }
+        record.is_ending = true;
+        // While its body is discarded, the connection gives way as soon as an anonymous one.
+        record.state.holder = None;
+        Err(NoPlace)
+    }
 }
 
-impl Holder {
-    pub(crate) fn of_signer(signer: &Signer, class: RateClass) -> Self {
-        let owner = owner_of(&signer.credential.identity);
-        Self::new(&owner, signer.claimant(), (signer.access_key(), class))
+impl UseRecord {
+    /// Stores the result of `take` unless the connection has a place already. Returns whether it has one afterward.
+    fn keep(&mut self, take: impl FnOnce() -> Option<Vec<Place>>) -> Result<bool, NoPlace> {
+        if self.state.is_displaced {
+            return Err(NoPlace);
+        }
+        if !self.state.has_place
+            && let Some(places) = take()
+        {
+            self.places = places;
+            self.state.has_place = true;
+        }
+        Ok(self.state.has_place)
     }
 
-    /// Returns the holder of the unsigned requests that the buckets of `owner` allow.
-    pub(crate) fn of_visitors(owner: &CanonicalId) -> Self {
-        Self::new(owner, (), ())
+    fn release_unused_places(&mut self) {
+        if self.state.has_place && self.state.requests == 0 && !self.is_unflushed {
+            self.places.clear();
+            self.state.has_place = false;
+        }
     }
+}
 
-    pub(super) fn new(owner: impl Hash, user: impl Hash, key: impl Hash) -> Self {
-        let mut hasher = DefaultHasher::new();
-        owner.hash(&mut hasher);
-        let of_owner = hasher.finish();
-        (1_u8, user).hash(&mut hasher);
-        let of_user = hasher.finish();
-        (2_u8, key).hash(&mut hasher);
-        Self([of_owner, of_user, hasher.finish()])
+impl<'a> WaitingRequest<'a> {
+    fn new(connection: &'a ConnectionUse) -> Self {
+        connection.record.lock().state.waiting += 1;
+        Self(connection)
+    }
+}
+
+impl Drop for WaitingRequest<'_> {
+    fn drop(&mut self) {
+        let state = &mut self.0.record.lock().state;
+        state.waiting -= 1;
+        // The client gets time to read a rejection.
+        state.changed_at = timer_now();
     }
 }

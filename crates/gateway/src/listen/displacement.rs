@@ -1,83 +1,79 @@
-//! Choice of the connections that close when all slots are taken and a further client has arrived.
+//! Choice of the connections that give way when all slots are taken and a further client has arrived.
 //!
-//! Idle anonymous connections go first. Otherwise the owner with the most connections loses some, so that no tenant can
-//! lock out another or a health check. Within that owner, the user and then the key with the most lose them, so that a
-//! flood with a leaked key does not lock out the request that revokes the key.
+//! A connection with a place never does, and `places` leaves some slots to the others. The grace periods set the pace at
+//! which these slots turn over. A faster pace would use up the retries of clients, and a slower one would delay a
+//! health check in the socket's backlog.
 
-use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::connection_use::ConnectionState;
+use super::places::Holder;
 
-/// Time in which a new client can send its first request, and a client without a signature its next one.
-pub(super) const IDLE_GRACE: Duration = Duration::from_secs(1);
+/// Grace period of an idle anonymous connection, and of the first attempt of a request that waits for a place.
+pub(super) const SHORT_GRACE: Duration = Duration::from_secs(1);
 
-/// One choice closes up to the number of connections divided by this number, because it has to look at all of them.
+/// Grace period of any other connection without a place.
+const LONG_GRACE: Duration = Duration::from_secs(3);
+
+/// One choice takes up to the number of connections divided by this number, because it has to look at all of them.
 const BATCH_DIVISOR: usize = 256;
 
-/// No connection in use closes while the number of connections divided by this number are new. So a burst of clients
-/// displaces mostly its own earlier members, and older transfers finish.
-const NEW_DIVISOR: usize = 8;
-
-/// Returns the positions of the connections to close; none if the new client has to wait.
-pub(super) fn choose(open: &[ConnectionState], now: Instant) -> Vec<usize> {
-    if open.iter().any(|state| state.is_displaced) {
-        return Vec::new();
-    }
-    let batch_len = open.len().div_ceil(BATCH_DIVISOR);
-    let is_idle_and_anonymous = |state: &ConnectionState| {
-        state.running == 0 && !state.is_established && state.changed_at + IDLE_GRACE <= now
-    };
-    let idle = lowest(open, batch_len, |state| {
-        is_idle_and_anonymous(state).then_some(state.changed_at)
-    });
-    let is_new =
-        |state: &ConnectionState| state.holder.is_none() && now < state.opened_at + IDLE_GRACE;
-    let new_count = open.iter().filter(|state| is_new(state)).count();
-    if !idle.is_empty() || new_count >= open.len().div_ceil(NEW_DIVISOR) {
-        return idle;
-    }
-
-    // The connections without a holder form one group at each level.
-    let groups = |state: &ConnectionState| state.holder.map_or([0, 1, 2], |holder| holder.0);
-    let mut sizes = HashMap::<u64, usize>::new();
-    for group in open.iter().flat_map(groups) {
-        *sizes.entry(group).or_default() += 1;
-    }
-    let sizes_of = |state: &ConnectionState| {
-        groups(state).map(|group| sizes.get(&group).copied().unwrap_or_default())
-    };
-    let largest = open.iter().map(sizes_of).max().unwrap_or_default();
-    let [owner_size, ..] = largest;
-    lowest(open, batch_len, |state| {
-        let is_candidate = owner_size > 1 && sizes_of(state) == largest && !is_new(state);
-        is_candidate.then(|| {
-            // The newest request has the least work to lose. But without a holder, it may be anybody's.
-            let is_in_use = state.running > 0 && state.holder.is_some();
-            let newest_first = is_in_use.then_some(Reverse(state.changed_at));
-            (newest_first, state.changed_at)
-        })
-    })
+/// Kinds of connections without a place, in the order in which they give way.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Candidate {
+    IdleAnonymous,
+    IdleSigned,
+    Waiting,
+    WaitingRetry,
+    /// The request has no holder yet, or is exempt from waiting.
+    Unfinished,
 }
 
-/// Returns the positions of up to `count` connections with the lowest ranks, among those that have a rank.
-fn lowest<R: Ord>(
-    open: &[ConnectionState],
-    count: usize,
-    rank: impl Fn(&ConnectionState) -> Option<R>,
-) -> Vec<usize> {
-    let positions = open.iter().enumerate();
-    let mut ranked: Vec<_> = positions
-        .filter_map(|(position, state)| Some((rank(state)?, position)))
-        .collect();
-    if ranked.len() > count {
-        ranked.select_nth_unstable(count);
-        ranked.truncate(count);
+/// Returns the positions of the connections that give way; none if the new client has to wait.
+pub(super) fn choose(open: &[ConnectionState], now: Instant) -> Vec<usize> {
+    let rank = |(position, state): (usize, &ConnectionState)| {
+        let candidate = Candidate::of(state)?;
+        let is_due = state.changed_at + candidate.grace() <= now;
+        is_due.then_some((candidate, state.changed_at, position))
+    };
+    let mut ranked: Vec<_> = open.iter().enumerate().filter_map(rank).collect();
+    let batch_len = open.len().div_ceil(BATCH_DIVISOR);
+    if ranked.len() > batch_len {
+        ranked.select_nth_unstable(batch_len);
+        ranked.truncate(batch_len);
     }
-    ranked.into_iter().map(|(_, position)| position).collect()
+    ranked.into_iter().map(|(.., position)| position).collect()
+}
+
+/// Returns the holder with the most connections; `None` for the connections without a holder.
+pub(super) fn largest_holder(open: &[ConnectionState]) -> Option<Holder> {
+    let mut counts = BTreeMap::<_, usize>::new();
+    for state in open {
+        *counts.entry(state.holder).or_default() += 1;
+    }
+    counts.into_iter().max_by_key(|(_, count)| *count)?.0
+}
+
+impl Candidate {
+    fn of(state: &ConnectionState) -> Option<Self> {
+        (!state.has_place).then_some(match (state.requests, state.waiting, state.holder) {
+            (0, _, Some(Holder::Signers(_))) => Self::IdleSigned,
+            (0, ..) => Self::IdleAnonymous,
+            (_, 0, _) => Self::Unfinished,
+            _ if state.is_retry => Self::WaitingRetry,
+            _ => Self::Waiting,
+        })
+    }
+
+    fn grace(&self) -> Duration {
+        match self {
+            Self::IdleAnonymous | Self::Waiting => SHORT_GRACE,
+            Self::IdleSigned | Self::WaitingRetry | Self::Unfinished => LONG_GRACE,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -85,47 +81,35 @@ mod tests {
     use cairn_runtime::timer_now;
 
     use super::*;
-    use crate::listen::Holder;
 
-    /// Returns the choice among connections that are listed from the oldest to the newest. Each is a word with a letter
-    /// for its owner, its user and its key, or `?` without a holder. `.` marks it as idle, and `!` as new.
+    /// Returns the choice among connections. Each is a letter and its age in seconds: `a`nonymous or `s`igned and idle,
+    /// `w`aiting, `r`etrying, `u`nfinished, or with a `p`lace.
     fn choice(words: &str) -> Vec<usize> {
-        let start = timer_now();
-        let now = start + Duration::from_hours(1);
-        let state = |(word, seconds): (&str, u64)| {
-            let earlier = start + Duration::from_secs(seconds);
-            let time = if word.ends_with('!') { now } else { earlier };
-            let holder = match word.as_bytes() {
-                [owner @ b'a'..=b'z', user, key, ..] => Some(Holder::new(owner, user, key)),
-                _ => None,
-            };
+        let now = timer_now() + Duration::from_mins(1);
+        let state = |word: &str| {
+            let (kind, age) = word.split_at(1);
             ConnectionState {
-                opened_at: time,
-                changed_at: time,
-                running: (!word.contains('.')).into(),
-                is_established: holder.is_some(),
-                holder,
+                changed_at: now - Duration::from_secs(age.parse().unwrap()),
+                requests: "wrup".contains(kind).into(),
+                waiting: "wr".contains(kind).into(),
+                is_retry: kind == "r",
+                holder: "swrp".contains(kind).then_some(Holder::Signers(0)),
+                has_place: kind == "p",
                 is_displaced: false,
             }
         };
-        let open: Vec<_> = words.split(' ').zip(0..).map(state).collect();
-        choose(&open, now)
+        choose(&words.split(' ').map(state).collect::<Vec<_>>(), now)
     }
 
     #[test]
-    fn idle_anonymous_connections_give_way_and_then_those_of_the_largest_holder() {
+    fn connections_without_a_place_give_way_in_order_after_their_grace_periods() {
         for (words, expected) in [
-            ("aaa aaa ? ?. ?.", Some(3)),
-            ("aaa aaa aaa bbb. bbb", Some(2)),
-            ("aaa aaa. aaa. aaa bbb", Some(1)),
-            // An owner gains nothing by many users, nor a user by many keys.
-            ("aaa abb acc bbb bbb", Some(2)),
-            ("aaa aab aac abb abb", Some(2)),
-            ("aaa aaa aab", Some(1)),
-            ("aaa ? ? ?", Some(1)),
-            ("aaa aaa aaa!", Some(2)),
-            ("aaa aaa ?.!", None),
-            ("aaa bbb ccc", None),
+            ("p9 u9 r9 w9 s9 a1 a2", Some(6)),
+            ("p9 u9 r9 w9 s4 s3 a0", Some(4)),
+            ("p9 u9 r9 w1 s2", Some(3)),
+            ("p9 u9 r3 w0", Some(2)),
+            ("p9 u3 r2", Some(1)),
+            ("p9 u2", None),
         ] {
             assert_eq!(choice(words), expected.as_slice(), "{words}");
         }

@@ -9,12 +9,13 @@ use cairn_runtime::{Mutex, timer_now};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
+use super::places::Places;
 use super::{ConnectionUse, displacement};
 
 /// Interval at which a listener without a slot looks again for connections that give way.
 const CHOICE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Minimum time between two warnings about interrupted requests.
+/// Minimum time between two warnings about requests that give way.
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Limit on the number of open connections. Further ones take the places of others, or wait in the socket's backlog.
@@ -40,6 +41,7 @@ struct Pool {
     free: Arc<Semaphore>,
     /// Open connections by `ConnectionSlot::id`. Requests never take this lock.
     open: Mutex<HashMap<usize, Arc<ConnectionUse>>>,
+    places: Arc<Places>,
     warned_at: Mutex<Option<Instant>>,
 }
 
@@ -69,6 +71,7 @@ impl ConnectionSlots {
             permits.expect("the semaphore is never closed").forget();
             *current = current.saturating_sub(usize::try_from(excess).unwrap_or(usize::MAX));
         }
+        self.all.places.set_limit(limit);
     }
 
     /// Returns a limit for listeners that may together use only half of the slots that are free now.
@@ -86,7 +89,8 @@ impl ConnectionSlots {
         for pool in self.share.iter().chain([&self.all]) {
             permits.push((Arc::clone(pool), pool.acquire().await));
         }
-        let requests = Arc::new(ConnectionUse::new());
+        let limits = permits.iter().map(|(pool, _)| Arc::clone(&pool.places));
+        let requests = Arc::new(ConnectionUse::new(limits.collect()));
         let slot = ConnectionSlot { requests, permits };
         for (pool, _) in &slot.permits {
             let requests = Arc::clone(&slot.requests);
@@ -115,6 +119,7 @@ impl Pool {
         Arc::new(Self {
             free: Arc::new(Semaphore::new(limit)),
             open: Mutex::default(),
+            places: Places::new(limit),
             warned_at: Mutex::default(),
         })
     }
@@ -135,13 +140,26 @@ impl Pool {
     fn make_room(&self) {
         let open: Vec<_> = self.open.lock().values().cloned().collect();
         let states: Vec<_> = open.iter().map(|connection| connection.state()).collect();
+        if states.iter().any(|state| state.is_displaced) {
+            return;
+        }
         let now = timer_now();
-        let chosen = displacement::choose(&states, now).into_iter();
-        for connection in chosen.filter_map(|position| open.get(position)) {
-            if connection.state().running > 0 {
+        let chosen = displacement::choose(&states, now);
+        if chosen.is_empty() {
+            // Busy connections may never be idle for long enough. Their clients have to queue like the new one.
+            let largest = displacement::largest_holder(&states);
+            for (connection, state) in open.iter().zip(&states) {
+                if state.holder == largest {
+                    connection.end_after_response();
+                }
+            }
+        }
+        let with_state = |position: usize| open.get(position).zip(states.get(position));
+        for (connection, state) in chosen.into_iter().filter_map(with_state) {
+            if state.requests > 0 {
                 self.warn(now, open.len());
             }
-            connection.displace();
+            connection.give_way(*state);
         }
     }
 
@@ -151,7 +169,7 @@ impl Pool {
             *warned_at = Some(now);
             tracing::warn!(
                 connections,
-                "interrupted requests of the owner with the most connections, because s3.max_connections is reached"
+                "rejected requests, because s3.max_connections is reached"
             );
         }
     }
@@ -162,9 +180,10 @@ mod tests {
     use cairn_runtime::Tasks;
     use tokio::time::sleep;
 
-    use super::displacement::IDLE_GRACE;
+    use super::displacement::SHORT_GRACE;
     use super::*;
-    use crate::listen::Holder;
+    use crate::listen::{Holder, NoPlace};
+    use crate::rate_limit::RateClass;
 
     /// Opens a connection, which holds its slot until it is displaced.
     async fn connect(slots: &ConnectionSlots, tasks: &Tasks) -> Arc<ConnectionUse> {
@@ -181,20 +200,45 @@ mod tests {
         Arc::strong_count(connection) > 1
     }
 
+    async fn start(connection: &ConnectionUse, class: RateClass) -> Result<bool, NoPlace> {
+        connection.begin_request(false);
+        connection.admit(Holder::Signers(0), class).await
+    }
+
     #[tokio::test(start_paused = true)]
-    async fn excess_of_a_team_displaces_only_its_newest_requests() {
+    async fn excess_of_a_team_is_rejected_for_a_newcomer_and_its_running_requests_stay() {
         let tasks = Tasks::new();
-        let slots = ConnectionSlots::new(4);
-        let mut open = Vec::new();
-        for owner in ["other", "team", "team", "team", "team", "team"] {
+        let slots = ConnectionSlots::new(8);
+        let mut running = Vec::new();
+        for _ in 0..7 {
             let connection = connect(&slots, &tasks).await;
-            connection.begin_request();
-            connection.set_holder(Holder::new(owner, (), ()));
-            open.push(connection);
-            sleep(IDLE_GRACE / 10).await;
+            start(&connection, RateClass::Data).await.unwrap();
+            running.push(connection);
         }
-        let states: Vec<_> = open.iter().map(is_open).collect();
-        assert_eq!(states, [true, true, true, false, false, true]);
+        let excess = connect(&slots, &tasks).await;
+        let began_at = timer_now();
+        let rejection = async {
+            assert_eq!(start(&excess, RateClass::Data).await, Err(NoPlace));
+            assert!(excess.is_ending());
+            excess.end_request(0);
+        };
+        let ((), newcomer) = tokio::join!(rejection, connect(&slots, &tasks));
+        start(&newcomer, RateClass::Administration).await.unwrap();
+        assert!((SHORT_GRACE..3 * SHORT_GRACE).contains(&(timer_now() - began_at)));
+        assert!(running.iter().all(is_open));
+        assert!(running.iter().all(|connection| connection.is_ending()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn connection_stays_until_the_end_of_a_long_response_has_left() {
+        let tasks = Tasks::new();
+        let slots = ConnectionSlots::new(1);
+        let download = connect(&slots, &tasks).await;
+        start(&download, RateClass::Data).await.unwrap();
+        download.end_request(1 << 20);
+        assert!(timeout(10 * SHORT_GRACE, slots.acquire()).await.is_err());
+        download.note_flush();
+        assert!(timeout(SHORT_GRACE, slots.acquire()).await.is_ok());
     }
 
     #[tokio::test(start_paused = true)]
@@ -205,7 +249,7 @@ mod tests {
         let client = connect(&slots, &tasks).await;
         let mut visitors = Vec::new();
         for _ in 0..3 {
-            sleep(2 * IDLE_GRACE).await;
+            sleep(2 * SHORT_GRACE).await;
             visitors.push(connect(&websites, &tasks).await);
         }
         assert!(is_open(&client) && !is_open(&visitors[0]) && is_open(&visitors[1]));

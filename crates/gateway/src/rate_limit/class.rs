@@ -3,7 +3,7 @@
 use cairn_s3::operations::{Operation, TargetKind};
 
 /// Kind of a request, which decides what happens to it beyond a rate.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RateClass {
     /// Work on objects. It is rejected beyond a limit on requests, and its bytes count.
     Data,

@@ -17,7 +17,6 @@ use super::CURRENT;
 use super::facts::RequestFacts;
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::authorize::BucketAccess;
-use crate::listen::Holder;
 use crate::origin::RequestOrigin;
 use crate::request_id::HttpRequestId;
 
@@ -89,15 +88,6 @@ pub(crate) fn caller(verified: &Verified) {
     update(|facts| {
         facts.identity = verified.caller().identity().cloned();
         facts.record.signature = verified.signature_method();
-    });
-}
-
-/// Counts the request's connection for `holder`.
-pub(crate) fn holder(holder: Holder) {
-    let _ = CURRENT.try_with(|current| {
-        if let Some(connection) = &current.connection {
-            connection.set_holder(holder);
-        }
     });
 }
 

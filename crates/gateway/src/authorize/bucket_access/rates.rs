@@ -10,8 +10,7 @@ use cairn_types::settings::Quota;
 use super::BucketAccess;
 use crate::api_error::ApiError;
 use crate::listen::Holder;
-use crate::rate_limit::Rates;
-use crate::request_log::note;
+use crate::rate_limit::{RateClass, Rates, take_place};
 use crate::rules::BucketRules;
 
 /// Minimum time between two queries for the quota of a bucket before large uploads.
@@ -30,14 +29,18 @@ impl BucketAccess {
         }
     }
 
-    /// Counts the request toward the rates of the bucket and of its owner, unless that has happened. Also counts the
-    /// connection of an unsigned request for the owner.
+    /// Counts the request toward the rates of the bucket and of its owner, unless that has happened. Before that, an
+    /// unsigned request waits for a place among the connections.
     pub(super) async fn charge_once(&self) -> Result<(), ApiError> {
         if self.is_charged.load(Ordering::Relaxed) {
             return Ok(());
         }
         if self.caller.identity.is_none() {
-            note::holder(Holder::of_visitors(&self.rules().owner));
+            let visitors = Holder::of_visitors(&self.rules().owner);
+            if take_place(visitors, RateClass::Data).await? {
+                // Boxed to keep the futures of requests small.
+                Box::pin(self.refresh_and_reauthorize()).await?;
+            }
         }
         let rates = self.rates();
         if !rates.is_empty() {
