@@ -34,8 +34,8 @@ elif verb == "delete":
     [source] = (one["valueFrom"]["secretKeyRef"] for one in variables if one["name"] == "CAIRN_ROOT_SECRET_KEY")
     state["pods"][name] = base64.b64decode(state["secrets"][source["name"]][source["key"]]).decode()
     state["changes"].append(f"delete {name}")
-elif "printenv" in rest:
-    print(state["pods"].get(name, "old"))
+elif "env" in rest:
+    print(f"HOME=/\nCAIRN_ROOT_SECRET_KEY={state['pods'].get(name, 'old')}")
 elif "status" in rest:
     print(json.dumps(state["status"]))
 elif "--cancel" in rest:

@@ -108,8 +108,10 @@ impl Kubernetes {
         for ordinal in 0..workload.number("/spec/replicas") {
             let pod = format!("pod/{name}-{ordinal}");
             let has_keys = || -> Result<bool> {
-                let printed = self.exec(&pod, &["printenv", SECRET_KEY])?;
-                Ok(printed.trim_end() == secret_key.as_str())
+                // The image has no `printenv`.
+                let variables = self.exec(&pod, &["env"])?;
+                let expected = format!("{SECRET_KEY}={secret_key}");
+                Ok(variables.lines().any(|line| line == expected))
             };
             if waiter.until(has_keys)? {
                 continue;
