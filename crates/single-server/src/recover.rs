@@ -110,7 +110,8 @@ fn recover(server: &Server<'_>, dialog: &mut Dialog<'_>) -> Result<()> {
         ending::on_server(server, &private.admin, dialog)?;
         drop(private);
         dialog.show(
-            "Now start `cairn serve` with the same directories, --config and --master-key-file.",
+            "Now start `cairn serve` with the directories, --config and --master-key-file of this command. \
+             Keep the file of the master key: a restore does not copy it to the disks.",
         );
         Ok(())
     }

@@ -235,7 +235,7 @@ fn disk_by_prefix(topology: &Topology, text: &str) -> Result<DiskId, ChangeError
     match matching.as_slice() {
         [disk] => Ok(*disk),
         [] => Err(ChangeError::NoSuch(format!(
-            "unknown disk {text}: use an id from `cairn admin disk list`, at least its first {PREFIX_LEN_MIN} digits, or NODE:PATH"
+            "unknown disk {text}: use its absolute path, NODE:PATH, or at least the first {PREFIX_LEN_MIN} digits of its id from `cairn admin disk list`"
         ))),
         several => Err(ChangeError::NoSuch(format!(
             "{text} matches {} disks: use more digits of the id",

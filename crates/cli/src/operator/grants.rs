@@ -185,7 +185,9 @@ fn rights(granted: &Granted) -> String {
     listed.insert(grant.path(), grant.level);
     let mut lines = Vec::from_iter(granted.is_new_user.then(|| format!("created user {who}")));
     for (place, level) in &listed {
-        lines.push(format!("{who} may {} {place}", level.verbs()));
+        let is_hindered = grant.obstacle.is_some() && *place == grant.path();
+        let relation = if is_hindered { "has a grant to" } else { "may" };
+        lines.push(format!("{who} {relation} {} {place}", level.verbs()));
     }
     if held.len() > LISTED_MAX {
         lines.push(format!(
