@@ -294,6 +294,11 @@ impl PlaceObstacle {
     pub fn message(self, name: &str, place: &PlaceRecord) -> String {
         let location = &place.location;
         match self {
+            Self::Missing if place.empty_location.as_ref() == Some(location) => format!(
+                "the archived objects of {name} are not found in {location}, so nothing is written to the tier or \
+                 deleted from it: if the tier has moved since the restored time, set its present address; if they are \
+                 lost for good, run `cairn admin accept-place {name}`"
+            ),
             Self::Missing if let Some(empty) = &place.empty_location => format!(
                 "the archived objects of {name} were stored in {location}, but are not all found in {empty}, which the \
                  settings now name, so nothing is written to the tier or deleted from it: put the former address \

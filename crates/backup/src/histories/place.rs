@@ -110,9 +110,8 @@ struct Progress {
     passed: Option<(Duration, Access)>,
     /// Folder of the former history, which a backup that was under way must not change any more.
     closed_folder: Option<String>,
-    /// Names of some copies that a tier must have at a new location, each with whether a version refers to it;
-    /// `None` until they are needed.
-    sample: Option<Vec<(String, bool)>>,
+    /// Copies that a tier must have at a new location; `None` until they are needed.
+    sample: Option<location::Sample>,
 }
 
 impl Place {
@@ -274,14 +273,14 @@ impl Place {
             .and_then(|_| self.path(connection, history.parent_ms, ""));
         let stored = history.places.get(&name).cloned().unwrap_or_default();
         let mut record = stored.clone();
-        let entering = self.enter_location(connection, progress, access, &mut record);
+        let takes_over = record.promoted_ms != history.promoted_ms;
+        let entering = self.enter_location(connection, progress, access, takes_over, &mut record);
         if !entering.await? {
             if record != stored {
                 record.store(records, &name).await?;
             }
             return Ok(Some(PlaceObstacle::Missing.message(&name, &record)));
         }
-        let takes_over = record.promoted_ms != history.promoted_ms;
         let renewing = self.renew(connection, progress, access, &history, &mut record);
         let mut obstacle = renewing.await?;
         if takes_over && obstacle.is_none() {

@@ -27,6 +27,9 @@ const LONG: u32 = 10_000;
 /// Start of the key of the store's mark in the tier.
 const MARK: &str = "copies/mark-";
 
+/// Mark of another copy of the store, which was promoted.
+const FOREIGN_MARK: &str = r#"{"history_ms": 7, "count": 50, "token": 1}"#;
+
 const MAP_GLACIER: &str = "storage-class set GLACIER --tier cold";
 
 /// Server whose class `GLACIER` is mapped to another server, which it reaches through a relay.
@@ -403,15 +406,7 @@ fn store_whose_tier_was_taken_over_only_reads_it_and_expires_nothing_until_it_is
     eventually(server, || {
         is_archived(server, "kept") && is_archived(server, "deleted")
     });
-    let status: serde_json::Value = serde_json::from_str(&server.admin_status()).unwrap();
-    let mark = format!("{MARK}{}-cold", status["cluster"].as_str().unwrap());
-    let foreign = r#"{"history_ms": 7, "count": 50, "token": 1}"#;
-    succeed(&pair.tier, object("PUT", &mark).body(foreign));
-
-    succeed(server, object("DELETE", "deleted"));
-    eventually(server, || {
-        server.admin_status().contains("another copy was promoted")
-    });
+    let mark = lose_to_another_copy(&pair);
     put_cold(server, "new", KIB);
     succeed(server, object("PUT", "expiring").body("old"));
     let rules = "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter><Prefix>expiring</Prefix></Filter>\
@@ -446,8 +441,47 @@ fn store_whose_tier_was_taken_over_only_reads_it_and_expires_nothing_until_it_is
             && send(server, object("GET", "expiring")).status == 404
             && before.iter().any(|copy| !copies.contains(copy))
     });
-    assert_ne!(succeed(&pair.tier, object("GET", &mark)).text(), foreign);
+    assert_ne!(
+        succeed(&pair.tier, object("GET", &mark)).text(),
+        FOREIGN_MARK
+    );
     assert!(!server.admin_status().contains("other-copy"));
+}
+
+#[test]
+fn promoted_store_writes_nothing_to_a_tier_that_has_none_of_its_objects() {
+    let pair = Pair::start("tier-abandoned");
+    let server = &pair.server;
+    for key in ["kept", "deleted"] {
+        put_cold(server, key, KIB);
+        eventually(server, || is_archived(server, key));
+    }
+    lose_to_another_copy(&pair);
+    for copy in pair.copies() {
+        succeed(&pair.tier, object("DELETE", &copy));
+    }
+    put_cold(server, "new", KIB);
+
+    admin(server, "promote");
+    eventually(server, || server.admin_status().contains("has moved since"));
+    assert!(pair.copies().is_empty());
+
+    admin(server, "accept-place tiers.cold");
+    eventually(server, || is_archived(server, "new"));
+}
+
+/// Leaves the mark of a promoted copy in the tier, and lets the store find it by the deletion of the archived object
+/// `deleted`. Returns the mark's name.
+fn lose_to_another_copy(pair: &Pair) -> String {
+    let server = &pair.server;
+    let status: serde_json::Value = serde_json::from_str(&server.admin_status()).unwrap();
+    let mark = format!("{MARK}{}-cold", status["cluster"].as_str().unwrap());
+    succeed(&pair.tier, object("PUT", &mark).body(FOREIGN_MARK));
+    succeed(server, object("DELETE", "deleted"));
+    eventually(server, || {
+        server.admin_status().contains("another copy was promoted")
+    });
+    mark
 }
 
 /// Creates a request for an object, with the customer's key if the object is `sse-c`.

@@ -1,64 +1,95 @@
 //! Change of a place's path or URL. A command checks the new place of a tier first, but a file or a variable cannot.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use cairn_census::history::{PlaceObstacle, PlaceRecord};
 use cairn_census::tiers::TierInventory;
 use cairn_types::archive::RemoteCopy;
 
-use super::{Access, Connection, Kind, Place, Progress};
+use super::{ADVANCE_INTERVAL, Access, Connection, Kind, Place, Progress};
 
 /// Number of copies that are looked up at the new location of a tier. The comparison of the tier covers the others.
 const SAMPLE_LEN: usize = 16;
 
+/// Names of some copies of a tier, each with whether a version refers to it.
+pub(super) struct Sample {
+    /// Monotonic time.
+    taken_at: Duration,
+    copies: Vec<(String, bool)>,
+}
+
+/// Result of looking for the sample of a tier.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Presence {
+    /// The tier has all copies that it must have.
+    Whole,
+    /// Some are missing, or a lookup has failed.
+    Doubtful,
+    /// Versions refer to the tier, but it has none of the copies.
+    Absent,
+}
+
 impl Place {
     /// Enters the present location in `record`, and returns whether the store may use it. The record of a tier keeps
-    /// its former location for as long as a sample of its copies is not found at the new one.
+    /// its former location for as long as a sample of its copies is not found at the new one. A promoted store does not
+    /// take over a tier that has none of them either, because the tier may have moved since the restored point.
     pub(super) async fn enter_location(
         &self,
         connection: &Connection,
         progress: &mut Progress,
         access: Access,
+        takes_over: bool,
         record: &mut PlaceRecord,
     ) -> Result<bool> {
-        if record.location == self.location {
-            record.empty_location = None;
-            return Ok(true);
-        }
+        let has_moved = record.location != self.location;
         if let Kind::Tier(tier) = &self.kind
+            && (has_moved || takes_over)
             && !record.location.is_empty()
             && record.agreed_location.as_ref() != Some(&self.location)
         {
             // Only the regular check repeats the lookups.
             let is_known =
                 access != Access::Watch && record.empty_location.as_ref() == Some(&self.location);
-            if is_known || self.lacks_copies(connection, progress, tier).await? {
+            let lacks_copies = is_known
+                || match self.look_for_copies(connection, progress, tier).await? {
+                    Presence::Whole => false,
+                    Presence::Doubtful => has_moved,
+                    Presence::Absent => true,
+                };
+            if lacks_copies {
                 record.empty_location = Some(self.location.clone());
                 record.obstacle = Some(PlaceObstacle::Missing);
                 return Ok(false);
             }
         }
-        record.location.clone_from(&self.location);
         record.empty_location = None;
-        record.agreed_location = None;
-        record.exclusive_ms = 0;
-        record.mark = None;
-        record.obstacle = None;
+        (record.agreed_location).take_if(|agreed| has_moved || *agreed == self.location);
+        if has_moved {
+            record.location.clone_from(&self.location);
+            record.exclusive_ms = 0;
+            record.mark = None;
+            record.obstacle = None;
+        }
         Ok(true)
     }
 
-    /// Whether the metadata places copies in the tier, and the lookups miss one of a sample.
-    async fn lacks_copies(
+    /// Looks for a sample of the copies that the metadata places in the tier.
+    async fn look_for_copies(
         &self,
         connection: &Connection,
         progress: &mut Progress,
         tier: &str,
-    ) -> Result<bool> {
+    ) -> Result<Presence> {
+        let meta = &connection.meta;
+        let now = meta.clock().monotonic();
+        // Clients may have deleted sampled versions since.
+        (progress.sample).take_if(|sample| now >= sample.taken_at + ADVANCE_INTERVAL);
         if progress.sample.is_none() {
-            let meta = &connection.meta;
             let layout = connection.topology.current();
             let mut inventory = TierInventory::take(meta, &layout).await?;
             if inventory.is_empty(meta, &layout, tier).await? {
-                return Ok(false);
+                return Ok(Presence::Whole);
             }
             let contents = inventory.tiers.remove(tier).unwrap_or_default();
             let mut sample = Vec::from_iter(contents.sample);
@@ -67,18 +98,26 @@ impl Place {
                 let tier = tier.to_owned();
                 (RemoteCopy { id, tier }.name(), len.is_some())
             });
-            progress.sample = Some(names.collect());
+            progress.sample = Some(Sample {
+                taken_at: now,
+                copies: names.collect(),
+            });
         }
         let mut has_found_one = false;
-        for (name, has_version) in progress.sample.iter().flatten() {
+        let mut has_missed_one = false;
+        for (name, has_version) in progress.sample.iter().flat_map(|sample| &sample.copies) {
             match self.files.get_range(name, 0..1).await {
                 Ok(Some(_)) => has_found_one = true,
                 // A copy without a version may never have been written.
-                Ok(None) if !has_version => {}
-                // The probe of the tier reports a failure.
-                Ok(None) | Err(_) => return Ok(true),
+                Ok(None) => has_missed_one |= has_version,
+                // The probe of the tier reports the failure.
+                Err(_) => return Ok(Presence::Doubtful),
             }
         }
-        Ok(!has_found_one)
+        Ok(match (has_found_one, has_missed_one) {
+            (true, false) => Presence::Whole,
+            (false, true) => Presence::Absent,
+            _ => Presence::Doubtful,
+        })
     }
 }

@@ -30,7 +30,7 @@ pub(crate) fn add(findings: &mut Vec<Finding>, history: &History, is_quiet: bool
         }
         let action = if kind == FindingKind::PlaceMissing && place.empty_location.is_some() {
             format!(
-                "put the former address back, or copy the objects; only if they are lost for good, run `cairn admin \
+                "set the address that has the objects, or copy them; only if they are lost for good, run `cairn admin \
                  accept-place {}`",
                 quote(name)
             )
