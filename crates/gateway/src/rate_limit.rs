@@ -57,7 +57,8 @@ impl Gateway {
         class: RateClass,
     ) -> Result<(), ApiError> {
         let owner = owner_of(&signer.credential.identity);
-        if take_place(Holder::of_signers(&owner), class).await? {
+        let holder = Holder::of_signer(&owner, &signer.claimant());
+        if take_place(holder, class).await? {
             let identity = self.identities.running_identity(signer).boxed().await?;
             // The retry is authorized with the changed rights.
             if identity != signer.credential.identity {

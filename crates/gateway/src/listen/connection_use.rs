@@ -7,11 +7,11 @@ use cairn_runtime::{Mutex, timer_now};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::places::{Holder, Place, Places};
+use super::places::{Group, Holder, Place, Places};
 use crate::rate_limit::RateClass;
 
-/// Length of a response up to which the socket and the first window of HTTP/2 take it at once. The end of a longer
-/// response may still be in the gateway's buffers when its request has ended.
+/// Length of responses up to which the socket and the first window of HTTP/2 take them at once. The end of longer
+/// responses may still be in the gateway's buffers when their requests have ended.
 const SHORT_RESPONSE_LEN: u64 = 16 * 1024;
 
 /// Maximum wait for a place. It is well below the 60 s after which common clients give up.
@@ -25,7 +25,8 @@ pub(crate) struct ConnectionUse {
     /// Locked before any `Places`.
     record: Mutex<UseRecord>,
     displaced: Notify,
-    rejected: Notify,
+    /// Signal to the waiting requests: the connection has got a place, or else they are rejected.
+    wait_ended: Notify,
 }
 
 /// State of a connection at one moment.
@@ -56,8 +57,8 @@ struct UseRecord {
     state: ConnectionState,
     /// One place for each limit, or none. All concurrent requests of HTTP/2 share them.
     places: Vec<Place>,
-    /// Whether the end of a response may still be in the gateway's buffers.
-    is_unflushed: bool,
+    /// Length in bytes of the responses that have ended since the last flush.
+    unflushed_len: u64,
     /// Whether the connection ends after its next response.
     is_ending: bool,
 }
@@ -81,11 +82,11 @@ impl ConnectionUse {
             record: Mutex::new(UseRecord {
                 state,
                 places: Vec::new(),
-                is_unflushed: false,
+                unflushed_len: 0,
                 is_ending: false,
             }),
             displaced: Notify::new(),
-            rejected: Notify::new(),
+            wait_ended: Notify::new(),
         }
     }
 
@@ -113,7 +114,7 @@ impl ConnectionUse {
 
     pub(crate) fn end_request(&self, sent_bytes: u64) {
         let mut record = self.record.lock();
-        record.is_unflushed |= sent_bytes > SHORT_RESPONSE_LEN;
+        record.unflushed_len += sent_bytes;
         record.state.requests -= 1;
         record.state.changed_at = timer_now();
         record.release_unused_places();
@@ -122,7 +123,7 @@ impl ConnectionUse {
     /// Notes that the socket has taken everything that was written.
     pub(super) fn note_flush(&self) {
         let mut record = self.record.lock();
-        record.is_unflushed = false;
+        record.unflushed_len = 0;
         record.release_unused_places();
     }
 
@@ -149,7 +150,7 @@ impl ConnectionUse {
             return;
         }
         if state.waiting > 0 {
-            self.rejected.notify_waiters();
+            self.wait_ended.notify_waiters();
         } else {
             state.is_displaced = true;
             self.displaced.notify_one();
@@ -166,12 +167,20 @@ impl ConnectionUse {
         let mut record = self.record.lock();
         record.state.holder = Some(holder);
         let places = self.limits.iter().map(|limit| limit.try_take(holder));
-        record.keep(|| places.collect())
+        let has_place = record.keep(|| places.collect())?;
+        if has_place && record.state.waiting > 0 {
+            self.wait_ended.notify_waiters();
+        }
+        Ok(has_place)
     }
 
     async fn wait_for_place(&self, holder: Holder) -> Result<(), NoPlace> {
-        let rejected = self.rejected.notified();
+        let wait_ended = self.wait_ended.notified();
         let _waiting = WaitingRequest::new(self);
+        // Another stream may have got the place since `try_admit`.
+        if self.state().has_place {
+            return Ok(());
+        }
         let take_places = async {
             let mut places = Vec::new();
             for limit in &self.limits {
@@ -182,16 +191,23 @@ impl ConnectionUse {
         let places = tokio::select! {
             biased;
             places = tokio::time::timeout(PLACE_TIMEOUT, take_places) => places.ok(),
-            () = rejected => None,
+            () = wait_ended => None,
         };
         let mut record = self.record.lock();
         if record.keep(|| places)? {
+            self.wait_ended.notify_waiters();
             return Ok(());
         }
         record.is_ending = true;
         // While its body is discarded, the connection gives way as soon as an anonymous one.
         record.state.holder = None;
         Err(NoPlace)
+    }
+}
+
+impl ConnectionState {
+    pub(super) fn group(&self) -> Option<Group> {
+        self.holder.map(|holder| holder.group)
     }
 }
 
@@ -211,7 +227,10 @@ impl UseRecord {
     }
 
     fn release_unused_places(&mut self) {
-        if self.state.has_place && self.state.requests == 0 && !self.is_unflushed {
+        if self.state.has_place
+            && self.state.requests == 0
+            && self.unflushed_len <= SHORT_RESPONSE_LEN
+        {
             self.places.clear();
             self.state.has_place = false;
         }

@@ -147,9 +147,9 @@ impl Pool {
         let chosen = displacement::choose(&states, now);
         if chosen.is_empty() {
             // Busy connections may never be idle for long enough. Their clients have to queue like the new one.
-            let largest = displacement::largest_holder(&states);
+            let largest = displacement::largest_group(&states);
             for (connection, state) in open.iter().zip(&states) {
-                if state.holder == largest {
+                if state.group() == largest {
                     connection.end_after_response();
                 }
             }
@@ -202,15 +202,15 @@ mod tests {
 
     async fn start(connection: &ConnectionUse, class: RateClass) -> Result<bool, NoPlace> {
         connection.begin_request(false);
-        connection.admit(Holder::Signers(0), class).await
+        connection.admit(Holder::of_signer(&0, &0), class).await
     }
 
     #[tokio::test(start_paused = true)]
     async fn excess_of_a_team_is_rejected_for_a_newcomer_and_its_running_requests_stay() {
         let tasks = Tasks::new();
-        let slots = ConnectionSlots::new(8);
+        let slots = ConnectionSlots::new(7);
         let mut running = Vec::new();
-        for _ in 0..7 {
+        for _ in 0..6 {
             let connection = connect(&slots, &tasks).await;
             start(&connection, RateClass::Data).await.unwrap();
             running.push(connection);
@@ -239,6 +239,36 @@ mod tests {
         assert!(timeout(10 * SHORT_GRACE, slots.acquire()).await.is_err());
         download.note_flush();
         assert!(timeout(SHORT_GRACE, slots.acquire()).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn place_of_one_stream_ends_the_wait_of_the_others() {
+        let tasks = Tasks::new();
+        let slots = ConnectionSlots::new(2);
+        let running = connect(&slots, &tasks).await;
+        start(&running, RateClass::Data).await.unwrap();
+        let shared = connect(&slots, &tasks).await;
+        let began_at = timer_now();
+        let (first, second, ()) = tokio::join!(
+            start(&shared, RateClass::Data),
+            start(&shared, RateClass::Data),
+            async {
+                sleep(SHORT_GRACE).await;
+                running.end_request(0);
+            }
+        );
+        assert_eq!([first, second], [Ok(true), Ok(true)]);
+        assert!(timer_now() < began_at + 2 * SHORT_GRACE);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn short_responses_without_a_flush_add_up_and_keep_the_place() {
+        let connection = ConnectionUse::new(vec![Places::new(1)]);
+        for has_place in [false, true] {
+            start(&connection, RateClass::Data).await.unwrap();
+            connection.end_request(10_000);
+            assert_eq!(connection.state().has_place, has_place);
+        }
     }
 
     #[tokio::test(start_paused = true)]
