@@ -47,6 +47,8 @@ class Upgrade(ReleasedChartTest):
 
         create_deployer()
         self.release.helm("upgrade", NAME, CHART, "--wait", "--reuse-values", f"--kube-as-user={DEPLOYER}")
+        secrets = self.release.lasting_state()["secrets"]
+        state["secrets"] |= {added: secrets[added] for added in ("cairn-metrics", "cairn-storage-keys")}
         self.assertEqual(self.release.lasting_state(), state)
         for option in ("--set=storage.groups=null,storage.size=10Gi", "--set=storage.size=null"):
             self.release.helm("upgrade", NAME, CHART, "--reuse-values", option, f"--kube-as-user={DEPLOYER}")
