@@ -357,14 +357,12 @@ impl ConnectionServer {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let source = source.on_listener(self.kind, Arc::clone(&self.requests));
+        let connection = &*self.requests;
+        let stream = FlushWatch { stream, connection };
         if is_http_2 {
-            // `h2` flushes the socket while it still holds bytes for a closed window. So its flushes are not reported,
-            // and a connection that has sent a long response keeps its place until it ends.
             let gateway = Arc::clone(&self.gateway);
             Ok(http2::drive(stream, gateway, source, &self.tasks, shutdown).await?)
         } else {
-            let connection = &*self.requests;
-            let stream = FlushWatch { stream, connection };
             Ok(self.serve_http_1(stream, &source, shutdown).await?)
         }
     }

@@ -57,22 +57,28 @@ pub(super) async fn send(
         };
         is_complete = frame.is_none() || body.is_end_stream();
         let chunk = frame.and_then(|frame| frame.into_data().ok());
-        let chunk = chunk.unwrap_or_default();
-        if !chunk.is_empty() {
-            await_room(&mut stream).await?;
-        }
-        stream.send_data(chunk, is_complete)?;
+        send_chunk(&mut stream, chunk.unwrap_or_default(), is_complete).await?;
     }
     Ok(())
 }
 
-/// Waits until the client's window and the send buffer both have room. `h2` then queues a chunk of any length.
-async fn await_room(stream: &mut SendStream<Bytes>) -> Result<(), h2::Error> {
-    // A larger claim would keep the connection's window from the other streams.
-    stream.reserve_capacity(1);
-    while stream.capacity() == 0 {
-        let room = poll_fn(|cx| stream.poll_capacity(cx)).await;
-        room.ok_or(Reason::STREAM_CLOSED)??;
+/// Queues a chunk in pieces for which the client's window and the send buffer have room. `h2` would take more, but the
+/// request must last for as long as bytes wait for the window, so that its connection does not count as idle.
+async fn send_chunk(
+    stream: &mut SendStream<Bytes>,
+    mut chunk: Bytes,
+    is_last: bool,
+) -> Result<(), h2::Error> {
+    loop {
+        stream.reserve_capacity(chunk.len());
+        while stream.capacity() == 0 && !chunk.is_empty() {
+            let room = poll_fn(|cx| stream.poll_capacity(cx)).await;
+            room.ok_or(Reason::STREAM_CLOSED)??;
+        }
+        let piece = chunk.split_to(stream.capacity().min(chunk.len()));
+        stream.send_data(piece, is_last && chunk.is_empty())?;
+        if chunk.is_empty() {
+            return Ok(());
+        }
     }
-    Ok(())
 }

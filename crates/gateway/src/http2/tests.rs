@@ -180,3 +180,40 @@ async fn unread_response_is_detected_but_not_a_waiting_client() {
     drop(body);
     assert_eq!(activity.idle_request_count(), Some(0));
 }
+
+#[tokio::test(start_paused = true)]
+async fn response_lasts_until_its_last_bytes_fit_into_the_window() {
+    let (client, server) = duplex(MIB);
+    let tasks = Tasks::new();
+    let (report, is_sent) = watch::channel(false);
+    tasks.spawn("server", async move {
+        let mut connection = h2::server::handshake(server).await.unwrap();
+        let (_request, reply) = connection.accept().await.unwrap().unwrap();
+        let content = ResponseBody::full(vec![7_u8; MIB]);
+        let body = ConnectionActivity::default().watch(content);
+        let send = async {
+            let now = cairn_types::time::Timestamp::default();
+            let sent = response::send(reply, Response::new(body), now).await;
+            report.send_replace(sent.is_ok());
+        };
+        drop(futures::join!(send, connection.accept()));
+    });
+    let (sender, connection) = h2::client::handshake(client).await.unwrap();
+    tasks.spawn("client", async move { drop(connection.await) });
+    let mut sender = sender.ready().await.unwrap();
+    let request = Request::get("http://host/").body(()).unwrap();
+    let (response, _upload) = sender.send_request(request, true).unwrap();
+    let mut body = response.await.unwrap().into_body();
+
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    assert!(!*is_sent.borrow());
+
+    let mut total_len = 0;
+    while let Some(piece) = body.data().await {
+        let len = piece.unwrap().len();
+        total_len += len;
+        body.flow_control().release_capacity(len).unwrap();
+    }
+    assert_eq!(total_len, MIB);
+    assert!(*is_sent.borrow());
+}
