@@ -1,5 +1,6 @@
 //! Change of a place's path or URL. A command checks the new place of a tier first, but a file or a variable cannot.
 
+use std::io;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -20,12 +21,13 @@ pub(super) struct Sample {
 }
 
 /// Result of looking for the sample of a tier.
-#[derive(Clone, Copy, PartialEq, Eq)]
 enum Presence {
     /// The tier has all copies that it must have.
     Whole,
-    /// Some are missing, or a lookup has failed.
+    /// Some are missing, or a lookup has failed after another has found its copy.
     Doubtful,
+    /// A lookup has failed before any copy was found.
+    Unknown(io::Error),
     /// Versions refer to the tier, but it has none of the copies.
     Absent,
 }
@@ -55,7 +57,8 @@ impl Place {
                 || match self.look_for_copies(connection, progress, tier).await? {
                     Presence::Whole => false,
                     Presence::Doubtful => has_moved,
-                    Presence::Absent => true,
+                    Presence::Unknown(error) if !has_moved => return Err(error.into()),
+                    Presence::Unknown(_) | Presence::Absent => true,
                 };
             if lacks_copies {
                 record.empty_location = Some(self.location.clone());
@@ -111,7 +114,8 @@ impl Place {
                 // A copy without a version may never have been written.
                 Ok(None) => has_missed_one |= has_version,
                 // The probe of the tier reports the failure.
-                Err(_) => return Ok(Presence::Doubtful),
+                Err(_) if has_found_one => return Ok(Presence::Doubtful),
+                Err(error) => return Ok(Presence::Unknown(error)),
             }
         }
         Ok(match (has_found_one, has_missed_one) {
