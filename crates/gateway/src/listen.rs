@@ -11,6 +11,7 @@ use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use cairn_runtime::Tasks;
@@ -41,7 +42,7 @@ use crate::slow_reader::SlowReaderGuard;
 use crate::tls::{Protocols, Tls, cipher_suite, encryption, is_http_2};
 use crate::{Gateway, framing, http2, pipeline};
 pub(crate) use connection_use::{ConnectionUse, NoPlace};
-use flush_watch::FlushWatch;
+use flush_watch::{FlushWatch, report_flushes};
 pub(crate) use places::Holder;
 use slots::ConnectionSlot;
 pub use slots::ConnectionSlots;
@@ -357,13 +358,15 @@ impl ConnectionServer {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let source = source.on_listener(self.kind, Arc::clone(&self.requests));
-        let connection = &*self.requests;
-        let stream = FlushWatch { stream, connection };
+        let is_flushed = &AtomicBool::new(false);
+        let stream = FlushWatch { stream, is_flushed };
         if is_http_2 {
             let gateway = Arc::clone(&self.gateway);
-            Ok(http2::drive(stream, gateway, source, &self.tasks, shutdown).await?)
+            let protocol = pin!(http2::drive(stream, gateway, source, &self.tasks, shutdown));
+            Ok(report_flushes(protocol, is_flushed, &self.requests).await?)
         } else {
-            Ok(self.serve_http_1(stream, &source, shutdown).await?)
+            let protocol = pin!(self.serve_http_1(stream, &source, shutdown));
+            Ok(report_flushes(protocol, is_flushed, &self.requests).await?)
         }
     }
 

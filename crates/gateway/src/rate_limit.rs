@@ -112,7 +112,7 @@ impl Gateway {
 /// # Errors
 /// `SlowDown`.
 pub(crate) async fn take_place(holder: Holder, class: RateClass) -> Result<bool, ApiError> {
-    let Some(connection) = request_log::connection() else {
+    let Some(connection) = request_log::claim_connection() else {
         return Ok(false);
     };
     let admitted = connection.admit(holder, class).await;

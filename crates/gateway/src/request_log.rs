@@ -8,6 +8,7 @@ mod facts;
 pub(crate) mod note;
 mod target;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, MutexGuard, Weak};
 use std::time::Duration;
 
@@ -55,6 +56,8 @@ pub(crate) struct Recording {
     registration: Registration,
     /// Result of `ConnectionSource::begin_request`.
     connection: Option<Arc<ConnectionUse>>,
+    /// Whether the request has claimed a place for its connection.
+    has_claimed: AtomicBool,
 }
 
 impl Gateway {
@@ -129,10 +132,17 @@ impl Gateway {
     }
 }
 
-/// Returns the record of the current request's connection; `None` for a call within the process.
-pub(crate) fn connection() -> Option<Arc<ConnectionUse>> {
+/// Claims a place for the current request, and returns the record of its connection; `None` for a call within the
+/// process.
+pub(crate) fn claim_connection() -> Option<Arc<ConnectionUse>> {
     CURRENT
-        .try_with(|current| current.connection.clone())
+        .try_with(|current| {
+            let connection = current.connection.clone()?;
+            if !current.has_claimed.swap(true, Ordering::Relaxed) {
+                connection.claim();
+            }
+            Some(connection)
+        })
         .ok()?
 }
 
@@ -162,6 +172,7 @@ impl Recording {
             stopwatch: Stopwatch::start(Arc::clone(&logs.clock), started),
             registration: logs.recorder.begin(Weak::<Self>::clone(recording), started),
             connection: source.begin_request(is_retry(request.headers())),
+            has_claimed: AtomicBool::new(false),
         })
     }
 
@@ -242,7 +253,8 @@ impl Drop for Recording {
         );
         facts.count_usage(&logs.usage);
         if let Some(connection) = &self.connection {
-            connection.end_request(facts.record.sent_bytes);
+            let has_claimed = self.has_claimed.load(Ordering::Relaxed);
+            connection.end_request(facts.record.sent_bytes, has_claimed);
         }
         let bucket = facts.logged_bucket();
         let source = facts.logged_copy_source();

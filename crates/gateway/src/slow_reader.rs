@@ -12,7 +12,7 @@ use tokio::time::{Instant, Sleep};
 /// Minimum number of bytes that a client has to read per `PROGRESS_TIMEOUT` while the gateway waits for it.
 /// That is some 550 bytes a second, slower than any modem. Without a minimum, a client that reads a byte now
 /// and then would keep a connection and its memory forever.
-const PROGRESS_LEN: u64 = 64 * 1024;
+pub(crate) const PROGRESS_LEN: u64 = 64 * 1024;
 
 /// Maximum time for reading `PROGRESS_LEN` bytes. It is long because the gateway sees progress only in steps:
 /// the kernel accepts more data only when a third of its buffer is free.

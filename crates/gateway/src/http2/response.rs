@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 
 use bytes::Bytes;
+use cairn_runtime::timer_now;
 use cairn_s3::date::format_http_date;
 use cairn_types::time::Timestamp;
 use h2::server::SendResponse;
@@ -12,7 +13,8 @@ use http::{HeaderValue, Response};
 use http_body::Body;
 use http_body_util::BodyExt;
 
-use super::WatchedBody;
+use super::{ReadProgress, WatchedBody};
+use crate::slow_reader::PROGRESS_LEN;
 
 /// Headers that only HTTP/1.1 allows. Source: RFC 9113, section 8.2.2.
 const CONNECTION_HEADERS: [&str; 6] = [
@@ -57,28 +59,49 @@ pub(super) async fn send(
         };
         is_complete = frame.is_none() || body.is_end_stream();
         let chunk = frame.and_then(|frame| frame.into_data().ok());
-        send_chunk(&mut stream, chunk.unwrap_or_default(), is_complete).await?;
+        let chunk = chunk.unwrap_or_default();
+        if is_complete {
+            send_last_chunk(&mut stream, chunk, &body.progress).await?;
+        } else if !chunk.is_empty() {
+            // A larger claim would keep the connection's window from the other streams.
+            await_room(&mut stream, 1).await?;
+            stream.send_data(chunk, false)?;
+        }
     }
     Ok(())
 }
 
-/// Queues a chunk in pieces for which the client's window and the send buffer have room. `h2` would take more, but the
-/// request must last for as long as bytes wait for the window, so that its connection does not count as idle.
-async fn send_chunk(
+/// Queues the end of a body in pieces for which the client's window has room. `h2` would take more, but the request
+/// must last for as long as bytes wait for the window, so that its connection does not count as idle.
+async fn send_last_chunk(
     stream: &mut SendStream<Bytes>,
     mut chunk: Bytes,
-    is_last: bool,
+    progress: &ReadProgress,
 ) -> Result<(), h2::Error> {
+    let mut unreported_len = 0;
     loop {
-        stream.reserve_capacity(chunk.len());
-        while stream.capacity() == 0 && !chunk.is_empty() {
-            let room = poll_fn(|cx| stream.poll_capacity(cx)).await;
-            room.ok_or(Reason::STREAM_CLOSED)??;
+        if !chunk.is_empty() {
+            await_room(stream, chunk.len()).await?;
         }
         let piece = chunk.split_to(stream.capacity().min(chunk.len()));
-        stream.send_data(piece, is_last && chunk.is_empty())?;
+        unreported_len += piece.len() as u64;
+        stream.send_data(piece, chunk.is_empty())?;
         if chunk.is_empty() {
             return Ok(());
         }
+        if unreported_len >= PROGRESS_LEN {
+            unreported_len = 0;
+            progress.set(Some(timer_now()));
+        }
     }
+}
+
+/// Claims `len` bytes, and waits until the client's window and the send buffer both have room for some.
+async fn await_room(stream: &mut SendStream<Bytes>, len: usize) -> Result<(), h2::Error> {
+    stream.reserve_capacity(len);
+    while stream.capacity() == 0 {
+        let room = poll_fn(|cx| stream.poll_capacity(cx)).await;
+        room.ok_or(Reason::STREAM_CLOSED)??;
+    }
+    Ok(())
 }

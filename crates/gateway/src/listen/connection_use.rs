@@ -57,6 +57,9 @@ struct UseRecord {
     state: ConnectionState,
     /// One place for each limit, or none. All concurrent requests of HTTP/2 share them.
     places: Vec<Place>,
+    /// Number of requests in progress that have claimed a place. Others keep none, or a suspended team could hold its
+    /// places with rejected requests.
+    claims: u32,
     /// Length in bytes of the responses that have ended since the last flush.
     unflushed_len: u64,
     /// Whether the connection ends after its next response.
@@ -82,6 +85,7 @@ impl ConnectionUse {
             record: Mutex::new(UseRecord {
                 state,
                 places: Vec::new(),
+                claims: 0,
                 unflushed_len: 0,
                 is_ending: false,
             }),
@@ -95,6 +99,11 @@ impl ConnectionUse {
         state.requests += 1;
         state.is_retry = is_retry;
         state.changed_at = timer_now();
+    }
+
+    /// Notes that a request is about to call `admit` for the first time.
+    pub(crate) fn claim(&self) {
+        self.record.lock().claims += 1;
     }
 
     /// Gets the connection a place, before a request of `holder` starts its work. A request of the class
@@ -112,9 +121,12 @@ impl ConnectionUse {
         Ok(true)
     }
 
-    pub(crate) fn end_request(&self, sent_bytes: u64) {
+    pub(crate) fn end_request(&self, sent_bytes: u64, has_claimed: bool) {
         let mut record = self.record.lock();
-        record.unflushed_len += sent_bytes;
+        if has_claimed {
+            record.claims -= 1;
+            record.unflushed_len += sent_bytes;
+        }
         record.state.requests -= 1;
         record.state.changed_at = timer_now();
         record.release_unused_places();
@@ -227,10 +239,7 @@ impl UseRecord {
     }
 
     fn release_unused_places(&mut self) {
-        if self.state.has_place
-            && self.state.requests == 0
-            && self.unflushed_len <= SHORT_RESPONSE_LEN
-        {
+        if self.state.has_place && self.claims == 0 && self.unflushed_len <= SHORT_RESPONSE_LEN {
             self.places.clear();
             self.state.has_place = false;
         }

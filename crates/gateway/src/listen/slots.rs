@@ -202,6 +202,7 @@ mod tests {
 
     async fn start(connection: &ConnectionUse, class: RateClass) -> Result<bool, NoPlace> {
         connection.begin_request(false);
+        connection.claim();
         connection.admit(Holder::of_signer(&0, &0), class).await
     }
 
@@ -220,7 +221,7 @@ mod tests {
         let rejection = async {
             assert_eq!(start(&excess, RateClass::Data).await, Err(NoPlace));
             assert!(excess.is_ending());
-            excess.end_request(0);
+            excess.end_request(0, true);
         };
         let ((), newcomer) = tokio::join!(rejection, connect(&slots, &tasks));
         start(&newcomer, RateClass::Administration).await.unwrap();
@@ -235,7 +236,7 @@ mod tests {
         let slots = ConnectionSlots::new(1);
         let download = connect(&slots, &tasks).await;
         start(&download, RateClass::Data).await.unwrap();
-        download.end_request(1 << 20);
+        download.end_request(1 << 20, true);
         assert!(timeout(10 * SHORT_GRACE, slots.acquire()).await.is_err());
         download.note_flush();
         assert!(timeout(SHORT_GRACE, slots.acquire()).await.is_ok());
@@ -254,7 +255,7 @@ mod tests {
             start(&shared, RateClass::Data),
             async {
                 sleep(SHORT_GRACE).await;
-                running.end_request(0);
+                running.end_request(0, true);
             }
         );
         assert_eq!([first, second], [Ok(true), Ok(true)]);
@@ -266,9 +267,18 @@ mod tests {
         let connection = ConnectionUse::new(vec![Places::new(1)]);
         for has_place in [false, true] {
             start(&connection, RateClass::Data).await.unwrap();
-            connection.end_request(10_000);
+            connection.end_request(10_000, true);
             assert_eq!(connection.state().has_place, has_place);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn rejected_request_keeps_no_place() {
+        let connection = ConnectionUse::new(vec![Places::new(1)]);
+        start(&connection, RateClass::Data).await.unwrap();
+        connection.begin_request(false);
+        connection.end_request(0, true);
+        assert!(!connection.state().has_place);
     }
 
     #[tokio::test(start_paused = true)]
