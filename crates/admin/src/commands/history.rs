@@ -250,7 +250,13 @@ pub(crate) async fn accept_place(
     }
     let accepted = PlaceRecord {
         mark: None,
-        agreed_location: record.empty_location.clone(),
+        agreed_location: Some(
+            record
+                .empty_location
+                .as_ref()
+                .unwrap_or(&record.location)
+                .clone(),
+        ),
         exclusive_ms: if takes_inherited {
             history.latest_event_ms()
         } else {

@@ -13,6 +13,9 @@ use super::{ADVANCE_INTERVAL, Access, Connection, Kind, Place, Progress};
 /// Number of copies that are looked up at the new location of a tier. The comparison of the tier covers the others.
 const SAMPLE_LEN: usize = 16;
 
+/// Number of failed lookups after which a tier counts as away.
+const FAILURES_MAX: usize = 3;
+
 /// Names of some copies of a tier, each with whether a version refers to it.
 pub(super) struct Sample {
     /// Monotonic time.
@@ -24,9 +27,9 @@ pub(super) struct Sample {
 enum Presence {
     /// The tier has all copies that it must have.
     Whole,
-    /// Some are missing, or a lookup has failed after another has found its copy.
+    /// Some are missing or unreadable.
     Doubtful,
-    /// A lookup has failed before any copy was found.
+    /// A lookup has failed, and none has found its copy.
     Unknown(io::Error),
     /// Versions refer to the tier, but it has none of the copies.
     Absent,
@@ -108,19 +111,23 @@ impl Place {
         }
         let mut has_found_one = false;
         let mut has_missed_one = false;
+        let mut failures = Vec::new();
         for (name, has_version) in progress.sample.iter().flat_map(|sample| &sample.copies) {
             match self.files.get_range(name, 0..1).await {
                 Ok(Some(_)) => has_found_one = true,
                 // A copy without a version may never have been written.
                 Ok(None) => has_missed_one |= has_version,
-                // The probe of the tier reports the failure.
-                Err(_) if has_found_one => return Ok(Presence::Doubtful),
-                Err(error) => return Ok(Presence::Unknown(error)),
+                Err(error) => failures.push(error),
+            }
+            if failures.len() == FAILURES_MAX {
+                break;
             }
         }
-        Ok(match (has_found_one, has_missed_one) {
-            (true, false) => Presence::Whole,
-            (false, true) => Presence::Absent,
+        // The probe of the tier reports a failure.
+        Ok(match (has_found_one, has_missed_one, failures.pop()) {
+            (true, false, None) => Presence::Whole,
+            (false, true, None) => Presence::Absent,
+            (false, _, Some(error)) => Presence::Unknown(error),
             _ => Presence::Doubtful,
         })
     }
