@@ -278,7 +278,7 @@ JOBS = [
     Door("import of buckets", {"consumer": "Import"},
          span=ROOT_ONLY, like="has the cases of `imports.py`", hoard="is tried with every door in `greed.py`"),
     Door("upkeep", {"worker": "convert abort-uploads coordinator sweep-tiers watch-tiers reclaim collect "
-                              "record-a-new-store"},
+                              "record-a-new-store record-that-uploads-stay-longer"},
          span=NO_INPUT, like=NO_INPUT, hoard=NO_INPUT),
 ]
 # fmt: on
