@@ -36,30 +36,6 @@ pub fn deserialize<'de, T: JsonForm, D: Deserializer<'de>>(from: D) -> Result<T,
     T::from_form(form).ok_or_else(|| D::Error::custom("malformed id"))
 }
 
-/// Form of an optional word that is the empty string, instead of `null`, if it is absent.
-pub(crate) mod word_or_empty {
-    use cairn_types::word::{Extensible, Word};
-    use serde::{Deserialize, Deserializer, Serializer};
-
-    #[expect(clippy::ref_option, reason = "serde passes a reference to the field")]
-    pub(crate) fn serialize<T: Word, S: Serializer>(
-        value: &Option<Extensible<T>>,
-        to: S,
-    ) -> Result<S::Ok, S::Error> {
-        match value {
-            Some(word) => to.collect_str(word),
-            None => to.serialize_str(""),
-        }
-    }
-
-    pub(crate) fn deserialize<'de, T: Word, D: Deserializer<'de>>(
-        from: D,
-    ) -> Result<Option<Extensible<T>>, D::Error> {
-        let word = String::deserialize(from)?;
-        Ok((!word.is_empty()).then(|| Extensible::from_word(&word)))
-    }
-}
-
 impl<T: Word> JsonForm for Extensible<T> {
     type Form = String;
 

@@ -14,7 +14,7 @@
 //! - `units` prints sizes, times and counts for people.
 //! - `printable` makes the text of users safe for terminals and shells.
 //! - `json` has the JSON forms of ids and words.
-//! - `reported_mode` has the JSON form of a server's mode.
+//! - `renamed_fields` has the fields that JSON holds under two names for one release.
 //! - `medium` identifies the file system and the disks below a directory.
 //! - `status` defines the JSON of the status, with the kinds of findings and their advice. The crate
 //!   `status` collects it.
@@ -32,7 +32,7 @@ mod medium;
 pub mod partial_restore;
 pub mod peer;
 pub mod printable;
-mod reported_mode;
+mod renamed_fields;
 pub mod status;
 pub mod steps;
 pub mod units;

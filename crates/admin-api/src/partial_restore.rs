@@ -88,9 +88,8 @@ pub struct Restore {
     pub overwrites: bool,
     /// Whether missing earlier versions and delete markers come back too, with their ids and dates.
     pub has_all_versions: bool,
-    /// Whether the files may go where somebody can read them who could not at the time of the point. Earlier releases
-    /// reject the field, so it is sent only if it is set.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// Whether the files may go where somebody can read them who could not at the time of the point.
+    #[serde(default)]
     pub allows_new_readers: bool,
     /// Whether the changes are only reported.
     pub is_dry_run: bool,

@@ -2,7 +2,6 @@
 
 mod client;
 mod console;
-mod earlier_releases;
 pub mod gzip;
 mod lines;
 
@@ -99,22 +98,6 @@ pub enum CommandError {
 }
 
 impl CommandError {
-    /// Explains the response of a server that lacks an endpoint.
-    #[must_use]
-    pub fn explain_old(self) -> Self {
-        match self {
-            Self::Refused { status, code, .. }
-                if status == StatusCode::METHOD_NOT_ALLOWED
-                    || code == Some(ErrorCode::UnknownPath) =>
-            {
-                let text = "it runs an earlier release, which lacks this command: finish the upgrade first";
-                let text = text.to_owned();
-                Self::Refused { status, code, text }
-            }
-            error => error,
-        }
-    }
-
     /// Returns the code of an error that the server has sent.
     pub const fn code(&self) -> Option<ErrorCode> {
         match self {
@@ -306,10 +289,8 @@ async fn within<T>(
 
 fn refused(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> CommandError {
     let text = String::from_utf8_lossy(body).trim().to_owned();
-    let code = match headers.get(ErrorCode::HEADER) {
-        Some(word) => word.to_str().ok().and_then(ErrorCode::from_word),
-        None => earlier_releases::code_of(status, &text),
-    };
+    let word = headers.get(ErrorCode::HEADER);
+    let code = word.and_then(|word| ErrorCode::from_word(word.to_str().ok()?));
     CommandError::Refused { status, code, text }
 }
 
@@ -364,32 +345,8 @@ mod tests {
     }
 
     #[test]
-    fn errors_of_earlier_releases_get_their_code_from_the_text() {
-        let needs_gateway = "this command needs the console of a running gateway\n";
-        for (status, body, expected) in [
-            (403, "InvalidAccessKeyId: …\n", Some(ErrorCode::WrongKey)),
-            (403, "SignatureDoesNotMatch: …\n", Some(ErrorCode::WrongKey)),
-            (403, "RequestTimeTooSkewed: …\n", None),
-            (404, "unknown path; …\n", Some(ErrorCode::UnknownPath)),
-            (409, "unknown path\n", None),
-            (503, "starting\n", Some(ErrorCode::Starting)),
-            (503, needs_gateway, Some(ErrorCode::NeedsGateway)),
-            (503, "the root group has no reachable leader\n", None),
-        ] {
-            assert_eq!(error_of(status, None, body).code(), expected, "{body}");
-        }
-    }
-
-    #[test]
-    fn only_a_missing_endpoint_is_explained_as_an_earlier_release() {
-        let explained = |status, word| {
-            let error = error_of(status, Some(word), "unknown path /a");
-            error.explain_old().to_string()
-        };
-
-        assert!(explained(404, "unknown-path").contains("an earlier release"));
-        assert!(explained(405, "method-not-allowed").contains("an earlier release"));
-        assert_eq!(explained(404, "no-such"), "unknown path /a");
+    fn response_without_the_header_has_no_code() {
+        assert_eq!(error_of(503, None, "starting").code(), None);
     }
 
     #[test]

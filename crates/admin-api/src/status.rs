@@ -1,7 +1,7 @@
 //! State of a cluster, in the format of `cairn admin status --json`.
 //!
-//! The command line reads the status of earlier and later releases. So a new field needs a default, and a field
-//! that may get further words is `Extensible`.
+//! During a rolling upgrade, the command line reads the status of the previous and of the next release. So a new
+//! field needs a default for one release, and a field that may get further words is `Extensible`.
 
 mod advice;
 mod alerts;
@@ -65,20 +65,15 @@ pub struct ClusterStatus {
     pub nodes: Vec<NodeStatus>,
     /// Gateways that have called the metadata nodes within the last ten seconds; empty if all roles run in
     /// one process.
-    #[serde(default)]
     pub gateways: Vec<NodeStatus>,
     /// Active metadata format; `None` if the root group is unreachable.
-    #[serde(default)]
     pub format: Option<FormatStatus>,
     /// Master keys that processes have or that seal secrets, newest first.
-    #[serde(default)]
     pub master_keys: Vec<MasterKeyStatus>,
     /// Certificates between the roles, one for each running process; `None` for a single server, and while not all
     /// processes are known.
-    #[serde(default)]
     pub certificates: Option<Vec<CertificateStatus>>,
     /// Encryption of new objects; `None` if no gateway runs, or if the root group is unreachable.
-    #[serde(default)]
     pub encryption: Option<EncryptionStatus>,
     /// Disks of the storage nodes. Replaced disks and nodes are listed only while blobs depend on them.
     pub disks: Vec<DiskStatus>,
@@ -87,10 +82,8 @@ pub struct ClusterStatus {
     /// One line per problem, usually with the action to take; empty if the cluster is healthy.
     pub problems: Vec<String>,
     /// All problems and warnings, with their kinds and times.
-    #[serde(default)]
     pub findings: Vec<Finding>,
     /// Disks of the reachable metadata nodes.
-    #[serde(default)]
     pub meta_disks: Vec<MetaDiskStatus>,
     /// Blobs whose placement group has a disk that is not in service; `None` until they are counted.
     pub blobs_on_unavailable_disks: Option<u64>,
@@ -98,37 +91,26 @@ pub struct ClusterStatus {
     /// counted.
     pub unreadable_blobs: Option<u64>,
     /// Last periodic census; `None` if there is none yet, or if the root group is unreachable.
-    #[serde(default)]
     pub census: Option<CensusStatus>,
-    /// Progress of repair and moves; `None` before metadata format 5, or if the root group is unreachable.
-    #[serde(default)]
+    /// Progress of repair and moves; `None` if the root group is unreachable.
     pub repair: Option<RepairStatus>,
     /// Conversions that are not finished, in the order in which they run.
-    #[serde(default)]
     pub conversions: Vec<Conversion>,
     /// Optional improvements, one line each. They are neither problems nor warnings.
-    #[serde(default)]
     pub hints: Vec<String>,
     /// Backlog of notifications, replication and access logs; `None` if a group is unreachable.
-    #[serde(default)]
     pub feeds: Option<FeedsSummary>,
     /// Backup of the metadata; `None` if no reachable metadata node has one.
-    #[serde(default)]
     pub backup: Option<BackupSummary>,
     /// Backup of everything; `None` if no reachable metadata node has `backup.destination`.
-    #[serde(default)]
     pub full_backup: Option<FullBackup>,
     /// Parts of the store that no backup covers; empty if no metadata node is reachable.
-    #[serde(default)]
     pub not_covered: Vec<BackupGap>,
     /// Channels of the alerts; `None` if no reachable metadata node has started its alerts.
-    #[serde(default)]
     pub alerts: Option<AlertsStatus>,
     /// Further losses that all objects survive; `None` if the root group is unreachable, or there is no pool.
-    #[serde(default)]
     pub survives: Option<Survival>,
     /// Directories of a single server; `None` for a cluster.
-    #[serde(default)]
     pub server: Option<ServerStatus>,
 }
 
@@ -174,7 +156,7 @@ pub struct RepairStatus {
     /// Whether an operator has paused rebalancing.
     pub is_rebalancing_paused: bool,
     /// Missing disks whose data no other disk could take, so that the end of their grace starts no rebuild.
-    #[serde(default, with = "json")]
+    #[serde(with = "json")]
     pub disks_without_spare: Vec<DiskId>,
 }
 

@@ -239,12 +239,12 @@ pub fn block_on<T>(work: impl Future<Output = T>) -> Result<T> {
 }
 
 fn fetch(cli: &Cli) -> Result<ClusterStatus> {
-    request(cli.api.query(api::STATUS))
+    request(cli.api.get(api::STATUS))
 }
 
 /// Changes a node or a leader, and waits until the change is complete.
 fn change(cli: &Cli, path: &'static str, body: &impl Serialize) -> Result<()> {
-    let done: ChangeResult = request(cli.api.change(path, body))?;
+    let done: ChangeResult = request(cli.api.post(path, body))?;
     cli.print(&done, || done.done.clone())
 }
 

@@ -3,22 +3,24 @@
 //! Code outside this file calls a decision, and names a mode only where it chooses one. A new difference
 //! between the modes needs a new function here, and a row in the test.
 
-/// Purpose for which a process was started. The command selects it, and it never changes afterwards.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Mode {
-    /// `cairn gateway`, `cairn meta` or `cairn storage`: one role of a cluster. Commands that only read the
-    /// settings have this mode too.
-    #[default]
-    Cluster,
-    /// `cairn serve`: one server for real data.
-    Serve,
-    /// `cairn dev`: one server for development and tests.
-    Dev,
-    /// `cairn dev` in place of another S3 server such as MinIO, whose conventions it follows. The container
-    /// image, or that server's command line or variables, select this mode. See `docs/test/drop-in.md`.
-    DropIn,
-    /// `cairn restore`: builds one server from a backup, and opens no port.
-    Restore,
+crate::words! {
+    /// Purpose for which a process was started. The command selects it, and it never changes afterwards.
+    #[derive(Default)]
+    pub enum Mode {
+        /// `cairn gateway`, `cairn meta` or `cairn storage`: one role of a cluster. Commands that only read the
+        /// settings have this mode too.
+        #[default]
+        Cluster = "cluster",
+        /// `cairn serve`: one server for real data.
+        Serve = "serve",
+        /// `cairn dev`: one server for development and tests.
+        Dev = "dev",
+        /// `cairn dev` in place of another S3 server such as MinIO, whose conventions it follows. The container
+        /// image, or that server's command line or variables, select this mode. See `docs/test/drop-in.md`.
+        DropIn = "drop-in",
+        /// `cairn restore`: builds one server from a backup, and opens no port.
+        Restore = "restore",
+    }
 }
 
 /// Settings and keys.
@@ -159,23 +161,8 @@ impl Mode {
     }
 }
 
-/// The status and the operator's commands. A status carries only `is_for_real_data`, so each of these decisions must
-/// be the same for a mode and for [`Mode::of_reported`] of its report.
+/// The status and the operator's commands.
 impl Mode {
-    /// Returns the mode that stands for a server whose status has this value of `is_for_real_data`.
-    pub const fn of_reported(is_for_real_data: bool) -> Self {
-        if is_for_real_data {
-            Self::Serve
-        } else {
-            Self::Dev
-        }
-    }
-
-    /// Whether the status has `true` in the field `is_for_real_data`.
-    pub const fn reports_real_data(self) -> bool {
-        matches!(self, Self::Serve)
-    }
-
     /// Whether directories on one physical disk count as failing together, and cause warnings.
     pub const fn considers_physical_disks(self) -> bool {
         matches!(self, Self::Serve)

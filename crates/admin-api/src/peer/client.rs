@@ -46,31 +46,11 @@ impl AdminClient {
     ///
     /// # Errors
     /// See [`CommandError`].
-    pub async fn query<T: DeserializeOwned>(&self, path: &'static str) -> Result<T, CommandError> {
+    pub async fn get<T: DeserializeOwned>(&self, path: &'static str) -> Result<T, CommandError> {
         self.send_to_any(get(path), RESPONSE_TIMEOUT).await
     }
 
     /// Sends `body` to an endpoint as JSON. The response may take up to 90 s.
-    ///
-    /// # Errors
-    /// See [`CommandError`].
-    pub async fn change<T: DeserializeOwned>(
-        &self,
-        path: &'static str,
-        body: &impl Serialize,
-    ) -> Result<T, CommandError> {
-        self.send_to_any(post(path, body), CHANGE_TIMEOUT).await
-    }
-
-    /// Like `query`, for an endpoint that servers of earlier releases may lack.
-    ///
-    /// # Errors
-    /// See [`CommandError`].
-    pub async fn get<T: DeserializeOwned>(&self, path: &'static str) -> Result<T, CommandError> {
-        self.query(path).await.map_err(CommandError::explain_old)
-    }
-
-    /// Like `change`, for an endpoint that servers of earlier releases may lack.
     ///
     /// # Errors
     /// See [`CommandError`].
@@ -79,9 +59,7 @@ impl AdminClient {
         path: &'static str,
         body: &impl Serialize,
     ) -> Result<T, CommandError> {
-        self.change(path, body)
-            .await
-            .map_err(CommandError::explain_old)
+        self.send_to_any(post(path, body), CHANGE_TIMEOUT).await
     }
 
     /// Like `post`, for an endpoint that may read whole objects before it responds.
@@ -93,12 +71,10 @@ impl AdminClient {
         path: &'static str,
         body: &impl Serialize,
     ) -> Result<T, CommandError> {
-        let request = post(path, body);
-        let response = self.send_to_any(request, SLOW_TIMEOUT).await;
-        response.map_err(CommandError::explain_old)
+        self.send_to_any(post(path, body), SLOW_TIMEOUT).await
     }
 
-    /// Like `change`, with any method and body.
+    /// Like `post`, with any method and body.
     ///
     /// # Errors
     /// See [`CommandError`].
@@ -123,8 +99,7 @@ impl AdminClient {
     ) -> Result<Lines, CommandError> {
         let open: Box<Sender<Lines>> =
             Box::new(|signer, console, request, now| signer.open(console, request, now));
-        let lines = self.try_consoles(post(path, body), open).await;
-        lines.map_err(CommandError::explain_old)
+        self.try_consoles(post(path, body), open).await
     }
 
     async fn send_to_any<T: DeserializeOwned>(

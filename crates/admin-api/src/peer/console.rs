@@ -49,8 +49,8 @@ impl Console {
     pub(super) fn describe(&self, error: &io::Error) -> String {
         // This is the kind of all errors of TLS.
         if self.has_cluster_tls && error.kind() == io::ErrorKind::InvalidData {
-            let reason = "it shows no valid certificate of this cluster; if it runs an earlier release, or its \
-                          certificate has expired, use `cairn admin` on its machine";
+            let reason = "it shows no valid certificate of this cluster; if its certificate has expired, \
+                          use `cairn admin` on its machine";
             return reason.to_owned();
         }
         error.to_string()

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Finding, Subject};
+use crate::renamed_fields;
 
 /// Sender and channels of the alerts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,7 +47,7 @@ pub struct ChannelStatus {
     pub error: Option<String>,
 }
 
-/// Part of a metadata node's status about the alerts. It travels as JSON between releases.
+/// Part of a metadata node's status about the alerts. It travels as JSON.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AlertsView {
@@ -59,7 +60,7 @@ pub struct AlertsView {
     /// Version of `alert_log`.
     pub edition: Edition,
     /// Newest alert log that the node has seen, as JSON. Only `cairn_status::alerts` reads it.
-    #[serde(rename = "ledger")]
+    #[serde(flatten, with = "renamed_fields::alert_log")]
     pub alert_log: String,
 }
 

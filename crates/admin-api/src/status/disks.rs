@@ -22,7 +22,6 @@ pub struct DiskStatus {
     /// Directory on the node; empty if the node is unreachable or does not have the disk.
     pub path: String,
     /// Directory that a single server was given for the disk, even if it is missing; empty in a cluster.
-    #[serde(default)]
     pub directory: String,
     /// Whether the disk's node can use the disk now.
     #[serde(with = "json")]
@@ -41,30 +40,24 @@ pub struct DiskStatus {
     pub damaged_cells: u64,
     /// Blobs whose placement group lacks a member because the disk is not in service; `None` until they are counted.
     pub affected_blobs: Option<u64>,
-    /// Health of the disk, or its drain; `None` from earlier releases.
-    #[serde(default, with = "json::word_or_empty")]
-    pub condition: Option<Extensible<DiskState>>,
+    /// Health of the disk, or its drain.
+    #[serde(with = "json")]
+    pub condition: Extensible<DiskState>,
     /// Cause of the condition, or empty.
-    #[serde(default)]
     pub condition_reason: String,
     /// Start of the condition in milliseconds since 1970; `None` if the root group has not recorded one.
-    #[serde(default)]
     pub condition_since_ms: Option<u64>,
-    /// Share of the disk's capacity that placement assumes, in percent; `None` from earlier releases.
-    #[serde(default)]
-    pub weight_percent: Option<u16>,
+    /// Share of the disk's capacity that placement assumes, in percent.
+    pub weight_percent: u16,
     /// Class of the disk; empty for the default class.
-    #[serde(default)]
     pub class: String,
     /// Relation to the other disks of a cluster's node; `None` if none of them is on the same physical disk.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub sharing: Option<Sharing>,
     /// Directory on the node while the disk last worked, even if the disk or its node is gone; empty if it was never
     /// recorded.
-    #[serde(default)]
     pub recorded_path: String,
     /// Whole devices below the directory while the disk last worked; empty if they are unknown.
-    #[serde(default)]
     pub devices: Vec<DeviceStatus>,
 }
 
@@ -128,15 +121,14 @@ impl DiskStatus {
         self.reason == DiskCondition::REPLACED
     }
 
-    /// Returns the condition; `None` if the server is of a release that sends none, or one that this release lacks.
+    /// Returns the condition; `None` if its word is unknown.
     pub fn known_condition(&self) -> Option<DiskState> {
-        self.condition.as_ref()?.known()
+        self.condition.known()
     }
 
     /// Returns the condition, unless it is that of normal use.
     pub fn unusual_condition(&self) -> Option<&Extensible<DiskState>> {
-        let condition = self.condition.as_ref();
-        condition.filter(|condition| **condition != DiskState::In)
+        (self.condition != DiskState::In).then_some(&self.condition)
     }
 
     /// Returns the name of the state. `directory` is that of the disk, on a single server.
@@ -224,12 +216,10 @@ pub struct PoolStatus {
     /// Number of placement groups that have all their disks in service.
     pub whole_placement_groups: usize,
     /// Class of the pool's disks; empty for the default class.
-    #[serde(default)]
     pub disk_class: String,
     /// Storage classes that are mapped to the pool.
-    #[serde(default, with = "json")]
+    #[serde(with = "json")]
     pub storage_classes: Vec<Extensible<StorageClass>>,
     /// Whether new objects belong in other pools. This one may still have older objects.
-    #[serde(default)]
     pub is_superseded: bool,
 }

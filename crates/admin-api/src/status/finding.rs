@@ -23,7 +23,7 @@ pub struct Finding {
     pub message: String,
     /// Time at which the reporting process first noticed the finding, in milliseconds since 1970.
     pub since_ms: Option<u64>,
-    /// Explanation as the server has sent it; `None` from earlier releases. See `ClusterStatus::advice`.
+    /// Explanation as the server has sent it; `None` before `ClusterStatus::add_advice`.
     pub advice: Option<Advice>,
     /// Section of the manual about the kind, such as `reference/findings.md#disk-missing`.
     pub manual: String,
@@ -161,10 +161,8 @@ struct JsonFinding {
     warning: bool,
     message: String,
     since_ms: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     advice: Option<Advice>,
-    /// Derived from `kind` when reading, because earlier releases do not send it.
-    #[serde(skip_deserializing)]
     manual: String,
 }
 
@@ -181,7 +179,7 @@ impl From<JsonFinding> for Finding {
             message: json.message,
             since_ms: json.since_ms,
             advice: json.advice,
-            manual: manual_section(&json.kind),
+            manual: json.manual,
             cure: None,
         }
     }
@@ -213,15 +211,5 @@ mod tests {
             let anchor = manual.strip_prefix("reference/findings.md#").unwrap();
             assert!(page.contains(&format!("\n### `{anchor}`\n")), "{manual}");
         }
-    }
-
-    #[test]
-    fn finding_of_an_earlier_release_gets_its_section() {
-        let sent = r#"{"kind": "disk-missing", "subject": "", "warning": false, "message": "", "since_ms": null}"#;
-
-        let finding: Finding = serde_json::from_str(sent).unwrap();
-
-        let json = serde_json::to_value(finding).unwrap();
-        assert_eq!(json["manual"], "reference/findings.md#disk-missing");
     }
 }

@@ -25,7 +25,7 @@ pub struct FullBackup {
     pub medium: Option<Medium>,
     /// Time between two backups in milliseconds.
     pub interval_ms: u64,
-    /// Time in milliseconds for which each new point stays; `None` from earlier releases.
+    /// Time in milliseconds for which each new point stays; `None` if it is unknown.
     pub retention_ms: Option<u64>,
     /// Description of the points that stay for longer, such as `14 daily, 12 monthly`.
     pub keep: Option<String>,

@@ -53,7 +53,7 @@ pub struct CertificateStatus {
     pub process: String,
     /// Role of the process.
     pub role: NodeRole,
-    /// Hash of the loaded certificate and trusted CAs; `None` without TLS, and for an earlier release.
+    /// Hash of the loaded certificate and trusted CAs; `None` without TLS.
     pub id: Option<String>,
 }
 

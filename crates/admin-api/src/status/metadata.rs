@@ -22,8 +22,7 @@ pub struct MetaDiskStatus {
     pub reserve_bytes: u64,
     /// Whether only the reserve is left.
     pub full: bool,
-    /// Use and room of the metadata; `None` if the node runs an earlier release.
-    #[serde(default)]
+    /// Use and room of the metadata; `None` if the node has not reported them.
     pub rows: Option<MetaRows>,
 }
 

@@ -26,13 +26,10 @@ pub struct NodeStatus {
     /// Whether the node is reachable.
     pub state: NodeState,
     /// Whether a storage node with the same name and new disks has taken the place of this node.
-    #[serde(default)]
     pub replaced: bool,
-    /// Release of the process; `None` if it is down, or runs a release that does not report it.
-    #[serde(default)]
+    /// Release of the process; `None` if it is down.
     pub release: Option<String>,
-    /// Newest metadata format that the process supports; `None` as for `release`.
-    #[serde(default)]
+    /// Newest metadata format that the process supports; `None` if it is down.
     pub format: Option<u32>,
 }
 
@@ -44,8 +41,7 @@ pub enum NodeRole {
     Meta,
     /// Stores shards on disks.
     Storage,
-    /// Serves S3 requests. Only in `ClusterStatus::gateways`, because earlier releases cannot parse this
-    /// role.
+    /// Serves S3 requests. Only in `ClusterStatus::gateways`.
     Gateway,
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::FullBackup;
 use crate::medium::Medium;
-use crate::{json, reported_mode};
+use crate::{json, renamed_fields};
 
 /// Further losses after which every object is still readable, whichever disks, nodes or zones they hit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,21 +21,17 @@ pub struct Survival {
     /// Number of zones of the storage nodes; `None` if there is only one.
     pub zones: Option<usize>,
     /// Number of zones whose loss the metadata survives; `None` if there is only one zone, or a running voter has none.
-    #[serde(default)]
     pub metadata_zones: Option<usize>,
     /// Number of the storage nodes' disks, if it is above `disks`, which counts those of the metadata too.
-    #[serde(default)]
     pub storage_disks: Option<usize>,
     /// Number of physical disks, if it is below `disks` or `storage_disks`, which count each directory as a disk.
-    #[serde(default)]
     pub physical_disks: Option<usize>,
     /// Whether some objects are unreadable already.
     pub is_exceeded: bool,
     /// Estimate of the bytes of further large objects that fit, after parity. Narrow blobs take more space.
     pub storable_bytes: u64,
     /// Cautious estimate of the further objects of up to 16 KiB that fit instead, in the metadata and on the disks.
-    /// `None` from earlier releases.
-    #[serde(default)]
+    /// `None` if the room of the metadata is unknown.
     pub storable_objects: Option<u64>,
 }
 
@@ -61,8 +57,8 @@ pub struct ServerStatus {
     pub has_witness: bool,
     /// Whether the erasure profile is configured, and so does not follow the number of disks.
     pub has_fixed_profile: bool,
-    /// Mode of the server. JSON has only whether that is `cairn serve`, so a reader takes any other for `cairn dev`.
-    #[serde(rename = "is_for_real_data", with = "reported_mode")]
+    /// Mode of the server.
+    #[serde(flatten, with = "renamed_fields::mode")]
     pub mode: Mode,
     /// Copy of `ClusterStatus::full_backup`.
     pub backup: Option<FullBackup>,

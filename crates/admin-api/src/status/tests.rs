@@ -149,26 +149,6 @@ fn words_of_a_later_release_are_passed_on() {
 }
 
 #[test]
-fn disk_of_an_earlier_release_has_an_empty_condition() {
-    let mut sent = json_of(&example());
-    sent["disks"][0]["state"] = json!("in service");
-    sent["disks"][0]
-        .as_object_mut()
-        .unwrap()
-        .remove("condition");
-
-    let status: ClusterStatus = serde_json::from_value(sent).unwrap();
-
-    assert!(!status.disks[0].needs_attention());
-    let passed_on = json_of(&status);
-    assert_eq!(passed_on["disks"][0]["condition"], "");
-    assert_eq!(
-        serde_json::from_value::<ClusterStatus>(passed_on).unwrap(),
-        status
-    );
-}
-
-#[test]
 fn subjects_are_read_back_from_their_released_texts() {
     let directory = Subject::Directory {
         node: "s1".to_owned(),

@@ -12,7 +12,7 @@ use cairn_admin_api::peer::{CommandError, NO_RESPONSE, RESPONSE_TIMEOUT, console
 use cairn_admin_api::status::{ClusterStatus, NodeRole, NodeState, NodeStatus};
 use cairn_status::monitor::Monitor;
 use futures::{StreamExt, stream};
-use http::{Request, StatusCode};
+use http::Request;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -124,13 +124,10 @@ pub(super) async fn locate(node: &NodeStatus) -> Result<SocketAddr, String> {
 
 /// Returns the reason for a process that has failed to respond.
 pub(super) fn reason_of(error: CommandError) -> String {
-    match error.explain_old() {
+    match error {
         CommandError::Unreachable { url, reason } | CommandError::Unknown { url, reason } => {
             let address = url.rsplit("//").next().unwrap_or_default();
             format!("its console at {address} does not respond ({reason})")
-        }
-        CommandError::Refused { status, text, .. } if status == StatusCode::METHOD_NOT_ALLOWED => {
-            text
         }
         error => error.to_string(),
     }

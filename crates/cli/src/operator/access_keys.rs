@@ -130,7 +130,7 @@ impl KeyArguments {
 }
 
 fn all_keys(cli: &Cli) -> Result<Vec<HeldKey>> {
-    let users: Vec<User> = request(cli.api.query(USERS))?;
+    let users: Vec<User> = request(cli.api.get(USERS))?;
     let accounts: Vec<Account> = request(cli.api.get(accounts::LIST_PATH))?;
     let of_users = users.into_iter().map(|user| (user.id, user.keys));
     let of_accounts = accounts

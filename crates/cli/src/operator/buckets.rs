@@ -129,7 +129,7 @@ pub(crate) enum BucketCommand {
 }
 
 fn create(cli: &Cli, name: &str, has_versions: bool, has_lock: bool) -> Result<Provisioned> {
-    let buckets: Vec<Bucket> = request(cli.api.query(api::BUCKETS))?;
+    let buckets: Vec<Bucket> = request(cli.api.get(api::BUCKETS))?;
     ensure!(
         buckets.iter().all(|bucket| bucket.name != name),
         "bucket {name} exists already"
@@ -163,7 +163,7 @@ pub(super) fn run(cli: &Cli, command: Option<&BucketCommand>) -> Result<ExitCode
         BucketCommand::Publish(arguments) => publish::publish(cli, arguments),
         BucketCommand::Unpublish { name } => publish::unpublish(cli, name),
         BucketCommand::List => {
-            let buckets: Vec<Bucket> = request(cli.api.query(api::BUCKETS))?;
+            let buckets: Vec<Bucket> = request(cli.api.get(api::BUCKETS))?;
             cli.print(&buckets, || buckets_table(&buckets))
         }
         BucketCommand::Usage { name } => {
@@ -203,11 +203,11 @@ fn quota(cli: &Cli, name: &str, limits: &QuotaArguments) -> Result<()> {
         requests_per_second: changes.requests_per_second.filter(|_| !limits.clear),
         bytes_per_second: changes.bytes_per_second,
     };
-    let mut bucket: Bucket = request(cli.api.change(api::EDIT_QUOTA, &edit))?;
+    let mut bucket: Bucket = request(cli.api.post(api::EDIT_QUOTA, &edit))?;
     if limits.clear && bucket.quota != QuotaLimits::default() {
         edit.requests_per_second = changes.requests_per_second;
         edit.bytes_per_second = bucket.quota.bytes_per_second.and(Some(Limit { max: None }));
-        bucket = request(cli.api.change(api::EDIT_QUOTA, &edit))?;
+        bucket = request(cli.api.post(api::EDIT_QUOTA, &edit))?;
     }
     cli.print(&bucket, || buckets_table(std::slice::from_ref(&bucket)))
 }

@@ -104,7 +104,7 @@ pub(super) fn remove_node(cli: &Cli, arguments: &RemoveNodeArguments) -> Result<
     }
     let removed: ChangeResult = arguments.consent.send(|yes| {
         let node = node.clone();
-        block_on(cli.api.change(api::REMOVE_NODE, &NodeRemoval { node, yes }))
+        block_on(cli.api.post(api::REMOVE_NODE, &NodeRemoval { node, yes }))
     })?;
     cli.print(&removed, || removed.done.clone())?;
     Ok(ExitCode::SUCCESS)

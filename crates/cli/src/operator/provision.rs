@@ -75,8 +75,8 @@ pub(super) fn run(cli: &Cli, file: &Path, consent: Consent) -> Result<()> {
 /// Fails if the cluster rejects an entry. Returns `None` if the server runs an earlier release, which has no preview.
 async fn check_and_preview(cli: &Cli, plan: &Plan) -> Result<Option<Vec<EntryPreview>>> {
     let entries = &plan.declarations;
-    match unless_unknown_path(cli.api.change(CHECK_PATH, entries).await)? {
-        Some(None) => unless_unknown_path(cli.api.change(PREVIEW_PATH, entries).await),
+    match unless_unknown_path(cli.api.post(CHECK_PATH, entries).await)? {
+        Some(None) => unless_unknown_path(cli.api.post(PREVIEW_PATH, entries).await),
         Some(Some(rejection)) => bail!(plan.describe(&rejection)),
         None => bail!(
             "the server runs an earlier release, which cannot check the file: upgrade it first"
@@ -116,7 +116,7 @@ fn apply(
         let yes = consent.yes || is_agreed;
         let done = Consent { yes, ..consent }.send(|yes| {
             let entry = entry.clone();
-            block_on(cli.api.change(APPLY_PATH, &ApplyRequest { entry, yes }))
+            block_on(cli.api.post(APPLY_PATH, &ApplyRequest { entry, yes }))
         });
         let result: Provisioned =
             done.with_context(|| format!("cannot provision {}", entry.subject()))?;

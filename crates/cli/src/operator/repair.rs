@@ -115,7 +115,7 @@ fn follow(cli: &Cli, wait: WaitArguments) -> Result<Waited<RepairPoll>> {
         }
         Ok(RepairPoll::after_whole_count(
             status,
-            cli.api.query(api::STATUS).await?,
+            cli.api.get(api::STATUS).await?,
         ))
     };
     wait.follow(

@@ -59,7 +59,7 @@ pub(super) fn run(cli: &Cli, arguments: &StopArguments) -> Result<ExitCode> {
 async fn prepare(cli: &Cli, timeout: Duration) -> Result<StopStatus> {
     let timeout_ms = cairn_runtime::millis(timeout);
     let body = PrepareStop { timeout_ms };
-    let mut status = send(async || cli.api.change(PREPARE_STOP, &body).await).await?;
+    let mut status = send(async || cli.api.post(PREPARE_STOP, &body).await).await?;
     let mut reported = String::new();
     loop {
         match status.state {
@@ -74,7 +74,7 @@ async fn prepare(cli: &Cli, timeout: Duration) -> Result<StopStatus> {
             reported = status.message;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
-        status = send(async || cli.api.query(STOP).await).await?;
+        status = send(async || cli.api.get(STOP).await).await?;
     }
 }
 

@@ -100,7 +100,7 @@ pub(crate) struct CreateArguments {
 pub(super) fn run(cli: &Cli, command: Option<&UserCommand>) -> Result<()> {
     match command.unwrap_or(&UserCommand::List) {
         UserCommand::List => {
-            let users: Vec<User> = request(cli.api.query(USERS))?;
+            let users: Vec<User> = request(cli.api.get(USERS))?;
             cli.print(&users, || users_table(&users))
         }
         UserCommand::Show { id } => {
@@ -188,7 +188,7 @@ fn question_missing_name() -> Result<()> {
 }
 
 pub(super) fn find(cli: &Cli, id: &str) -> Result<User> {
-    let users: Vec<User> = request(cli.api.query(USERS))?;
+    let users: Vec<User> = request(cli.api.get(USERS))?;
     let user = users.into_iter().find(|user| user.is_named(id));
     user.with_context(|| format!("user {id} does not exist"))
 }

@@ -60,7 +60,7 @@ impl WaitArguments {
         let limit = self.timeout.map_or(START_TIMEOUT, Period::get);
         let mut display = ProgressDisplay::new("server");
         block_on(async {
-            while let Err(error) = cli.api.query::<IgnoredAny>(PING).await {
+            while let Err(error) = cli.api.get::<IgnoredAny>(PING).await {
                 let elapsed = clock.monotonic().saturating_sub(start);
                 let state = match error {
                     CommandError::Refused {

@@ -41,7 +41,7 @@ pub(super) fn run(cli: &Cli, arguments: &WatchArguments) -> Result<ExitCode> {
     let mut shown = Headlines::new();
     block_on(async {
         loop {
-            let status = match cli.api.query(api::STATUS).await {
+            let status = match cli.api.get(api::STATUS).await {
                 Err(error) if shown.is_empty() || !error.is_transient() => return Err(error.into()),
                 status => status,
             };

@@ -54,8 +54,7 @@ async fn present_value(
         Action::SetWeight => {
             let mut disks = super::status(context).await?.disks.into_iter();
             let disk = disks.find(|disk| labels::disk_target(disk) == change.target);
-            disk.and_then(|disk| disk.weight_percent)
-                .map(|weight| weight.to_string())
+            disk.map(|disk| disk.weight_percent.to_string())
         }
         _ => None,
     })

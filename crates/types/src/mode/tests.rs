@@ -24,7 +24,6 @@ const TABLE: &[Row] = table! {
         marks_state_directory
         checks_for_other_stores
         prints_status_in_banner
-        reports_real_data
         considers_physical_disks
         advises_full_backup
         awaits_findings_after_repair
@@ -83,20 +82,4 @@ fn each_decision_holds_for_its_modes_only() {
 fn table_has_every_decision() {
     let decisions = include_str!("../mode.rs").matches("(self) -> bool").count();
     assert_eq!(TABLE.len(), decisions);
-}
-
-#[test]
-fn reader_of_a_status_decides_like_the_server() {
-    let of_readers = [
-        Mode::reports_real_data,
-        Mode::considers_physical_disks,
-        Mode::advises_full_backup,
-        Mode::awaits_findings_after_repair,
-    ];
-    for mode in MODES {
-        let reported = Mode::of_reported(mode.reports_real_data());
-        for decide in of_readers {
-            assert_eq!(decide(reported), decide(mode), "{mode:?}");
-        }
-    }
 }

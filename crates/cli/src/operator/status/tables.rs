@@ -64,10 +64,9 @@ pub(super) fn disk_state(status: &ClusterStatus, disk: &DiskStatus) -> String {
     if disk.damaged_cells > 0 {
         parts.push(counted(disk.damaged_cells, "damaged cell"));
     }
-    let weight = disk
-        .weight_percent
-        .filter(|weight| *weight != DiskCondition::DEFAULT_WEIGHT_PERCENT);
-    parts.extend(weight.map(|weight| format!("weight {weight} %")));
+    if disk.weight_percent != DiskCondition::DEFAULT_WEIGHT_PERCENT {
+        parts.push(format!("weight {} %", disk.weight_percent));
+    }
     parts.extend((!disk.class.is_empty()).then(|| format!("class {}", disk.class)));
     parts.join(", ")
 }

@@ -93,7 +93,7 @@ impl Site for ClusterDirectory {
     /// Gets the status of machines by SSH, which works whichever root keys and CA they have at the moment.
     fn status(&self) -> Result<ClusterStatus> {
         let machines = match &self.processes {
-            Processes::Local(api) => return request(api.query(api::STATUS)),
+            Processes::Local(api) => return request(api.get(api::STATUS)),
             Processes::Machines(machines) => machines,
         };
         let mut first_error = None;

@@ -56,7 +56,7 @@ impl OneServer {
             are_keys_guessed: false,
             ..self.api.clone()
         };
-        block_on(api.query(api::STATUS))
+        block_on(api.get(api::STATUS))
     }
 
     /// Returns the file whose rotation has begun, or else the one with the keys that the server accepts.
@@ -89,7 +89,7 @@ impl Site for OneServer {
     }
 
     fn status(&self) -> Result<ClusterStatus> {
-        let status: ClusterStatus = request(self.api.query(api::STATUS))?;
+        let status: ClusterStatus = request(self.api.get(api::STATUS))?;
         if status.disk_sleep().is_some() {
             // The server does not read the keys on sleeping disks. This request wakes them, and changes nothing.
             let _: IgnoredAny = request(self.api.post(placement::PAGE_PATH, &u32::MAX))?;
