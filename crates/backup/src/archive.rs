@@ -44,7 +44,6 @@ use cairn_types::id::ClusterId;
 use futures::stream::BoxStream;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::OnceCell;
 
 use crate::error::Error;
 pub(crate) use inventory::{Inventory, KnownSizes};
@@ -67,19 +66,8 @@ pub(crate) struct Archive {
     key: MasterKey,
     written_bytes: Arc<AtomicU64>,
     slots: Arc<PackSlots>,
-    lock_usage: LockUsage,
-    /// `None` except during a backup to a bucket whose Object Lock may be used.
+    /// `None` except during a backup to a bucket.
     locker: Option<Arc<Locker>>,
-}
-
-/// Condition under which files are locked, and are read and deleted by version.
-#[derive(Clone, Default)]
-pub(crate) enum LockUsage {
-    /// The place has Object Lock.
-    #[default]
-    Always,
-    /// The place has locks of the store already. Clones share the answer, which is looked up once.
-    IfBegun(Arc<OnceCell<bool>>),
 }
 
 impl Archive {
@@ -101,7 +89,6 @@ impl Archive {
             keys: keys.clone(),
             written_bytes: Arc::default(),
             slots: Arc::new(PackSlots::new()),
-            lock_usage: LockUsage::Always,
             locker: None,
         }
     }

@@ -25,7 +25,7 @@ use cairn_types::namespace::{Control, MaintenanceMutation, QUIET_VERSION};
 use futures::future::BoxFuture;
 
 pub use quiet_writes::QuietWrites;
-pub use shared_places::{BackupContents, PlaceSettings, SharedPlaces};
+pub use shared_places::{PlaceSettings, SharedPlaces};
 
 /// Longest wait for the metadata format with quiet stores, which a single server activates at its start.
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(30);

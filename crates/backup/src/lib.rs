@@ -9,7 +9,7 @@
 //! # Modules
 //!
 //! - `places` stores the files of backups in a directory, a bucket or on the cluster's own disks.
-//! - `metadata` chooses the place for the metadata's backup.
+//! - `metadata` connects the metadata's backup to the disks.
 //! - `archive` names, encrypts and packs the files of a backup of everything.
 //! - `points` saves, loads, lists and selects points, which are the states that can be restored.
 //! - `schedule` runs the backup of everything when it is due, and reports what can be restored.

@@ -1,4 +1,4 @@
-//! Choice of the place for the metadata's backup: the cluster's own disks, or a cluster's `backup.url`.
+//! Connects the metadata's backup to its place, the cluster's own disks.
 //!
 //! The snapshots and log segments themselves, with their schedule and retention, are in `cairn_meta::backup`.
 
@@ -8,7 +8,7 @@ use std::time::Duration;
 use cairn_cluster_client::{Blobs, MetaClient, ShardClient, TopologyCache};
 use cairn_crypto::KeyRing;
 use cairn_master_key::KeyGuard;
-use cairn_meta::{BackupConfig, BackupPolicy, BackupStore};
+use cairn_meta::{BackupConfig, BackupStore};
 use cairn_runtime::Tasks;
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
 use tokio::sync::watch;
@@ -18,18 +18,16 @@ use crate::places::disks::DiskStore;
 /// Interval at which a node that does not back up onto the disks removes what is left there.
 const DISCARD_INTERVAL: Duration = Duration::from_hours(1);
 
-/// Values from the section `[backup]`, with the places that a process can use.
+/// Values from the section `[backup]`.
 pub struct MetadataSettings {
-    /// Place outside the store, which is preferred to the disks.
-    pub elsewhere: Option<Arc<dyn BackupStore>>,
-    /// Whether the disks are the place if there is no other. They need a master key.
-    pub may_use_disks: bool,
+    /// Whether the backup is made. That needs disks and a master key.
+    pub is_on: bool,
     /// Time between two shipments of the log.
     pub interval: Duration,
     /// Time between two snapshots.
     pub snapshot_interval: Duration,
-    /// Retention and gauges, until `set_policy` changes them.
-    pub policy: BackupPolicy,
+    /// First value for `MetadataBackup::set_exports_times`.
+    pub exports_times: bool,
     /// Size of the replaced shards that are kept for the backup, above which no more blobs are replaced.
     pub max_held_bytes: u64,
 }
@@ -38,33 +36,32 @@ pub struct MetadataSettings {
 pub struct MetadataBackup {
     config: Option<BackupConfig>,
     disks: Arc<DiskStore>,
-    policy: watch::Sender<BackupPolicy>,
+    exports_times: watch::Sender<bool>,
 }
 
 impl MetadataBackup {
-    /// Selects the place. Does no I/O.
+    /// Creates the backup. Does no I/O.
     pub fn new(settings: MetadataSettings) -> Self {
         let disks = Arc::new(DiskStore::default());
-        let default: Arc<dyn BackupStore> = Arc::<DiskStore>::clone(&disks);
-        let default = settings.may_use_disks.then_some(default);
-        let policy = watch::Sender::new(settings.policy);
-        let config = settings.elsewhere.or(default).map(|store| BackupConfig {
+        let store: Arc<dyn BackupStore> = Arc::<DiskStore>::clone(&disks);
+        let exports_times = watch::Sender::new(settings.exports_times);
+        let config = settings.is_on.then(|| BackupConfig {
             store,
             interval: settings.interval,
             snapshot_interval: settings.snapshot_interval,
             max_held_bytes: settings.max_held_bytes,
-            policy: policy.subscribe(),
+            exports_times: exports_times.subscribe(),
         });
         Self {
             config,
             disks,
-            policy,
+            exports_times,
         }
     }
 
-    /// Gives all metadata nodes of the process a new policy.
-    pub fn set_policy(&self, policy: BackupPolicy) {
-        self.policy.send_replace(policy);
+    /// Sets whether the gauges of the backup's times show this backup, and not the backup of everything.
+    pub fn set_exports_times(&self, exports_times: bool) {
+        self.exports_times.send_replace(exports_times);
     }
 
     /// Returns the configuration for the metadata nodes; `None` if there is no backup.
@@ -77,7 +74,7 @@ impl MetadataBackup {
         self.disks.key_guard.get_or_init(|| guard.clone());
     }
 
-    /// Gives the backup access to the disks. If it has another place or is off, a task in `tasks` frees them.
+    /// Gives the backup access to the disks. If the backup is off, a task in `tasks` frees them.
     pub fn connect(
         &self,
         meta: &MetaClient,
@@ -89,15 +86,14 @@ impl MetadataBackup {
         let clock = Arc::clone(meta.clock());
         self.disks
             .connect(shards.clone(), topology.clone(), keys.clone(), clock);
-        let config = self.config.as_ref();
-        if config.is_none_or(|config| config.store.disks().is_none()) {
+        if self.config.is_none() {
             let discarding = discard_unused(Arc::clone(&self.disks), Blobs::new(meta.clone()));
             tasks.spawn_essential("discard backup", discarding);
         }
     }
 }
 
-/// Removes the backup from the disks whenever the leader has a verified one elsewhere, or none. Runs forever.
+/// Removes the backup from the disks whenever the leader makes none. Runs forever.
 async fn discard_unused(disks: Arc<DiskStore>, blobs: Blobs) {
     let mut job = Job::new(
         "discard an unused backup",
@@ -107,8 +103,7 @@ async fn discard_unused(disks: Arc<DiskStore>, blobs: Blobs) {
     );
     loop {
         let mut run = job.due().await;
-        if let Ok(backup) = blobs.backup().await
-            && backup.is_none_or(|backup| !backup.is_on_disks && backup.verified_ms > 0)
+        if let Ok(None) = blobs.backup().await
             && let Err(error) = run.perform(disks.discard()).await
         {
             tracing::debug!(%error, "failed to remove the unused backup from the disks");

@@ -70,9 +70,9 @@ pub(crate) struct Schedule {
     pub(crate) tasks: Tasks,
     /// Reason why this node could not continue the backup as the leader.
     pub(crate) fault: Mutex<Option<String>>,
-    /// Points that the present retention would not keep, and whose deletion would make room for the last backup that
-    /// has found the place full.
-    pub(crate) points_for_room: Mutex<Vec<u64>>,
+    /// Whether the last backup that has found the place full would fit without the points that the present retention
+    /// would not keep.
+    shortening_makes_room: Mutex<bool>,
     places: SharedPlaces,
     settings: ScheduleSettings,
     agenda: Agenda,
@@ -90,7 +90,7 @@ impl Schedule {
         let may_delete = Arc::clone(&parts.may_delete);
         let partial = PartialRestores::new(&parts);
         let drills = Drills::new(&parts);
-        let site = Arc::new(Site::new(places.backup()?, settings, parts));
+        let site = Arc::new(Site::new(places.backup()?, parts));
         let writer = Arc::downgrade(&site);
         places.fence_backup(Box::new(move || {
             let site = writer.upgrade();
@@ -109,7 +109,7 @@ impl Schedule {
             drills,
             tasks,
             fault: Mutex::default(),
-            points_for_room: Mutex::default(),
+            shortening_makes_room: Mutex::default(),
             places: places.clone(),
             settings,
             may_delete,
@@ -304,7 +304,7 @@ impl Schedule {
     /// Makes a backup for the requests in `state`, publishes the outcome, and returns whether it has succeeded.
     async fn serve(&self, state: &FullBackup) -> bool {
         let result = Box::pin(self.back_up(state)).await;
-        let shortening_makes_room = !self.points_for_room.lock().is_empty();
+        let shortening_makes_room = *self.shortening_makes_room.lock();
         scratch::remove_all(&self.site.local).await;
         let is_full = result.as_ref().is_err_and(run::is_lack_of_space);
         let error = result.err().map(|error| format!("{error:#}"));

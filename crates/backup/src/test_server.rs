@@ -31,7 +31,7 @@ use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::WriteCondition;
 use futures::future::BoxFuture;
 
-use crate::histories::{BackupContents, PlaceSettings, SharedPlaces};
+use crate::histories::{PlaceSettings, SharedPlaces};
 use crate::places::Location;
 use crate::points::SourceStore;
 use crate::schedule::{
@@ -143,7 +143,6 @@ impl TestServer {
             server_name: "server".to_owned(),
             state_directory: None,
             backup: Some(Location::Directory(place.to_owned())),
-            backup_contents: BackupContents::Everything,
             tiers: [].into(),
         });
         places.connect(&self.meta, &self.topology);
@@ -161,7 +160,6 @@ impl TestServer {
             },
             capacity_bytes: None,
             verify_period: LONG_INTERVAL,
-            is_named_by_url: false,
         };
         let node = self.node.clone();
         let parts = ScheduleParts {

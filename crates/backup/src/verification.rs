@@ -93,12 +93,9 @@ impl Verification<'_> {
         // The trial must never make the node refuse writes.
         let open = open.leaving_free(2 * self.site.reserve_bytes().await?);
         let restored = open.restore_metadata(trial).await.map(drop);
-        if restored.as_ref().err().is_none_or(is_damage) {
+        if restored.as_ref().is_err_and(is_damage) {
             let mut checks = archive.checks().await?;
-            match restored {
-                Ok(()) => checks.passed_ms = Some(self.site.now_ms()),
-                Err(_) => checks.doubted_point = Some(point.number),
-            }
+            checks.doubted_point = Some(point.number);
             archive.set_checks(&checks).await?;
         }
         self.lookout.look(Depth::All).await;

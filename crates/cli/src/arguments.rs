@@ -633,8 +633,9 @@ pub struct RestoreArguments {
     /// is started with. For a cluster, name none, and start the storage nodes first.
     #[arg(long, value_name = "DIR", group = "source", num_args = 0..)]
     pub from_disks: Option<Vec<PathBuf>>,
-    /// Restore the newest state in a backup: an absolute path or `s3://bucket/prefix` [default: backup.url].
-    #[arg(long, value_name = "URL", group = "source", num_args = 0..=1, default_missing_value = "")]
+    /// Restore the newest state in a backup of the metadata alone: an absolute path or `s3://bucket/prefix`. For the
+    /// backup at backup.destination, use `cairn restore`.
+    #[arg(long, value_name = "PLACE", group = "source")]
     pub from_backup: Option<String>,
     /// Restore from the copy of the metadata in this node's directory.
     #[arg(long, group = "source")]

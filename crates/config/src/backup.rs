@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::alerts::SecretText;
 use crate::remote_bucket::{DEFAULT_REGION, invalid};
-use crate::{Config, ConfigError, Keep, Period, RemoteBucket, values};
+use crate::{ConfigError, Keep, Period, RemoteBucket, values};
 
 /// The section `[backup]`: where and how often the store is copied.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -16,12 +16,9 @@ pub struct BackupSection {
     /// Place of the backup of everything: the absolute path of a directory that all metadata nodes share, or
     /// `s3://bucket/prefix`; may be empty.
     pub destination: String,
-    /// On a single server, like `destination`, but it begins no locks and no downloads by itself. In a cluster, the
-    /// place for a backup of the metadata alone.
-    pub url: String,
     /// Point of `destination` from which a store starts instead of empty: `latest`, a number or a time; may be empty.
     pub restore_point: String,
-    /// Whether the metadata's backup is on the store's own disks, unless a cluster has `url`.
+    /// Whether the metadata's backup is on the store's own disks.
     pub on_disks: bool,
     /// Time between two shipments of the log.
     pub interval: Period,
@@ -30,9 +27,8 @@ pub struct BackupSection {
     /// Time between two backups of everything.
     pub full_interval: Period,
     /// Time within which each file of all backups of everything is read back; 0 for only on request.
-    /// `Config::backup_verify_period` has the value that applies.
     pub verify_period: Period,
-    /// Time for which each backup of everything stays, and each snapshot that is not the newest verified one.
+    /// Time for which each backup of everything stays.
     pub retention: Period,
     /// Backups of everything that stay for longer.
     pub keep: Keep,
@@ -67,7 +63,7 @@ pub struct BackupSection {
     pub proxy_login_file: PathBuf,
 }
 
-/// Parsed form of `backup.destination` or `backup.url`.
+/// Parsed form of `backup.destination`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BackupLocation {
     /// Directory on this machine.
@@ -80,7 +76,6 @@ impl Default for BackupSection {
     fn default() -> Self {
         Self {
             destination: String::new(),
-            url: String::new(),
             restore_point: String::new(),
             on_disks: true,
             interval: Period::from_secs(10),
@@ -108,42 +103,18 @@ impl Default for BackupSection {
 }
 
 impl BackupSection {
-    /// Returns the value of `destination`, or else that of `url`.
-    pub fn place(&self) -> &str {
-        if self.destination.is_empty() {
-            &self.url
-        } else {
-            &self.destination
-        }
-    }
-
-    /// Returns the name of the setting that has the place.
-    pub fn setting(&self) -> &'static str {
-        if self.url.is_empty() {
-            "backup.destination"
-        } else {
-            "backup.url"
-        }
-    }
-
-    /// Replaces the configured place by one from the command line.
-    pub fn set_place(&mut self, place: String) {
-        self.destination = place;
-        self.url.clear();
-    }
-
     /// Replaces the configured secret key by one from the command line.
     pub fn set_secret_key(&mut self, key: String) {
         self.secret_key = SecretText::new(key);
         self.secret_key_file.clear();
     }
 
-    /// Parses `place`; `None` if that is empty.
+    /// Parses `destination`; `None` if that is empty.
     ///
     /// # Errors
     /// When a setting is invalid.
     pub fn location(&self) -> Result<Option<BackupLocation>, ConfigError> {
-        let place = self.place();
+        let place = self.destination.as_str();
         if place.is_empty() {
             return Ok(None);
         }
@@ -153,7 +124,7 @@ impl BackupSection {
         let path = place.strip_prefix("s3://");
         if !path.is_some_and(|path| values::is_plain_path(path.trim_end_matches('/'))) {
             let expected = "an absolute path, or s3://bucket/prefix of letters, digits, -, _ and .";
-            return Err(invalid(self.setting(), expected, place));
+            return Err(invalid("backup.destination", expected, place));
         }
         let bucket = RemoteBucket {
             section: "backup".to_owned(),
@@ -176,10 +147,6 @@ impl BackupSection {
     }
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {
-        if !self.destination.is_empty() && !self.url.is_empty() {
-            let reason = "cannot be set beside backup.destination, which backs up the metadata too: remove it";
-            return Err(ConfigError::value("backup.url", reason.to_owned()));
-        }
         for (setting, period, shortest, expected) in [
             ("backup.interval", self.interval, 100, "100ms or more"),
             (
@@ -203,29 +170,9 @@ impl BackupSection {
     }
 }
 
-impl Config {
-    /// Returns `backup.verify_period`. Its default is 0 for a bucket in `backup.url`, as downloads may cost money.
-    pub fn backup_verify_period(&self) -> Duration {
-        if self.backup.url.starts_with("s3://") && !self.is_set("backup.verify_period") {
-            return Duration::ZERO;
-        }
-        self.backup.verify_period.get()
-    }
-
-    /// Returns `meta.inline_percent` for a metadata node. Its default is 100 with `backup.url`, whose backup has only
-    /// the objects inside the metadata.
-    pub fn inline_percent_in_cluster(&self) -> u8 {
-        if !self.backup.url.is_empty() && !self.is_set("meta.inline_percent") {
-            return 100;
-        }
-        self.meta.inline_percent
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::load;
 
     fn location(url: &str, endpoint: &str) -> Result<Option<BackupLocation>, ConfigError> {
         let section = BackupSection {
@@ -236,40 +183,6 @@ mod tests {
             ..BackupSection::default()
         };
         section.location()
-    }
-
-    #[test]
-    fn either_name_sets_the_place_and_both_are_refused() {
-        let mut section = BackupSection {
-            url: "/old".to_owned(),
-            ..BackupSection::default()
-        };
-        assert_eq!(section.place(), "/old");
-        section.destination = "/new".to_owned();
-        assert!(section.check().is_err());
-        section.set_place("/other".to_owned());
-        assert!(section.check().is_ok());
-        assert_eq!(section.place(), "/other");
-    }
-
-    #[test]
-    fn url_has_defaults_of_its_own_which_give_way_to_settings() {
-        let both = "verify_period = '30d'\n[meta]\ninline_percent = 20";
-        for (place, more, verify_days, inline_percent) in [
-            ("url = 's3://b'", "", 0, 100),
-            ("url = 's3://b'", both, 30, 20),
-            ("url = '/backup'", "", 30, 100),
-            ("destination = 's3://b'", "", 30, 20),
-        ] {
-            let file = format!(
-                "[backup]\nendpoint = 'https://s3.example.com'\naccess_key = 'key'\n\
-                 secret_key_file = '/secret'\n{place}\n{more}"
-            );
-            let config = load(&file, &[]).unwrap();
-            let period = config.backup_verify_period();
-            assert_eq!(period.as_secs(), verify_days * 86_400, "{file}");
-            assert_eq!(config.inline_percent_in_cluster(), inline_percent, "{file}");
-        }
     }
 
     #[test]

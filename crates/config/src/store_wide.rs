@@ -36,8 +36,7 @@ const SECRET_KEY: &str = "secret_key";
 const BACKUP_SECRET_KEY: &str = "backup.secret_key";
 
 /// Settings in `[backup]` that a process needs before it can read the store.
-const START_SETTINGS: [&str; 6] = [
-    "backup.url",
+const START_SETTINGS: [&str; 5] = [
     "backup.restore_point",
     "backup.on_disks",
     "backup.interval",
@@ -278,7 +277,7 @@ impl Config {
     }
 
     /// Returns these settings with `values` in place of their own in one area. Ignores the values of other areas,
-    /// and those that only a later release has. With `backup.url`, the place of the backup stays as it is.
+    /// and those that only a later release has.
     ///
     /// # Errors
     /// When the values are invalid together.
@@ -349,16 +348,6 @@ impl Config {
 impl BackupSection {
     /// Returns the section with the store-wide settings of `stored`.
     fn with_store_wide(&self, stored: Self) -> Self {
-        if !self.url.is_empty() {
-            return Self {
-                retention: stored.retention,
-                keep: stored.keep,
-                capacity_bytes: stored.capacity_bytes,
-                full_interval: stored.full_interval,
-                verify_period: stored.verify_period,
-                ..self.clone()
-            };
-        }
         Self {
             restore_point: self.restore_point.clone(),
             on_disks: self.on_disks,
@@ -620,17 +609,18 @@ mod tests {
     }
 
     #[test]
-    fn url_keeps_its_place_and_takes_the_stored_retention() {
-        let config = load("[backup]\nurl = '/old'", &[]).unwrap();
-        let values = parsed(&[
+    fn stored_name_that_is_no_setting_does_not_hide_the_stored_backup() {
+        let mut values = parsed(&[
             ("backup.destination", "/new"),
             (RETENTION, "9d"),
             (KEEP, "weekly:4"),
             ("backup.capacity_bytes", "1KiB"),
         ]);
-        let backup = config.with_area(Area::Backup, &values).unwrap().backup;
+        values.insert("backup.url".to_owned(), "/old".to_owned());
+        let config = Config::default().with_area(Area::Backup, &values);
+        let backup = config.unwrap().backup;
         assert_eq!((backup.keep.weekly, backup.capacity_bytes), (4, 1024));
-        assert_eq!(backup.place(), "/old");
+        assert_eq!(backup.destination, "/new");
         assert_eq!(backup.retention.to_string(), "9d");
     }
 }

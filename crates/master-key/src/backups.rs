@@ -108,8 +108,7 @@ impl Backups<'_> {
         let metadata = self.metadata?;
         let mut of_files = metadata.master_keys.iter().copied().map(KeyId::from_u64);
         // The keys of the files are unknown until the writer has measured them.
-        let encrypts_files =
-            metadata.is_on_disks && (metadata.stored_bytes == 0 || of_files.any(|key| key == id));
+        let encrypts_files = metadata.stored_bytes == 0 || of_files.any(|key| key == id);
         // Until then, a restore would bring back secrets that the key seals.
         let is_behind = metadata.restorable_ms < since_ms;
         (encrypts_files || is_behind)
@@ -175,7 +174,6 @@ mod tests {
             (150, &[NEW], MasterKeyState::Unused),
         ] {
             let metadata = MetaBackup {
-                is_on_disks: true,
                 stored_bytes: 1,
                 restorable_ms,
                 master_keys: keys.iter().map(|key| key.to_u64()).collect(),

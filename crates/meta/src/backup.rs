@@ -7,7 +7,7 @@
 //! changes.
 //!
 //! `files` defines the format, `retention` deletes old files, and `replay` turns the files into tables again. A
-//! backup on the cluster's own disks has a third task (`upkeep`).
+//! third task repairs the files on the cluster's own disks (`upkeep`).
 //!
 //! A backup of everything does not use these files. It reads the rows of one instant (`freeze`, `frozen`).
 //!
@@ -58,7 +58,7 @@ const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval at which a node copies the writer's position while all groups are dormant.
 const IDLE_PEER_INTERVAL: Duration = Duration::from_secs(10);
 
-/// First pause after a failure on the cluster's own disks, which are often away only for a restart.
+/// First pause after a failure of the disks, which are often away only for a restart.
 const DISK_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Interval at which a node queries another one for its view of the backup.
@@ -75,17 +75,8 @@ pub struct BackupConfig {
     pub snapshot_interval: Duration,
     /// Size of the replaced shards that are kept for the backup, above which no more blobs are replaced.
     pub max_held_bytes: u64,
-    /// Source of the values that can change while the node runs.
-    pub policy: watch::Receiver<BackupPolicy>,
-}
-
-/// Part of the backup's configuration that follows the store's settings.
-#[derive(Debug, Clone, Copy)]
-pub struct BackupPolicy {
-    /// Age at which a snapshot is deleted, if a newer one is verified.
-    pub retention: Duration,
-    /// Whether the gauges of the backup's times show this backup, and not one that builds on it.
-    pub exports_times: bool,
+    /// Whether the gauges of the backup's times show this backup, and not the backup of everything.
+    pub exports_times: watch::Receiver<bool>,
 }
 
 /// Failure to write or to restore a backup.
@@ -179,7 +170,7 @@ impl Backup {
         let status = BackupStatus {
             location: config.store.location(),
             interval_ms: millis(config.interval),
-            is_on_disks: config.store.disks().is_some(),
+            is_on_disks: true,
             ..BackupStatus::default()
         };
         Arc::new(Self {
@@ -201,7 +192,7 @@ impl Backup {
         tasks.spawn_essential("backup snapshots", snapshots);
         let following = follow_writer(Arc::clone(node), Arc::clone(self));
         tasks.spawn_essential("backup position", following);
-        if self.is_on_disks() {
+        if self.config.store.disks().is_some() {
             tasks.spawn_essential("backup upkeep", upkeep::run(Arc::clone(self)));
         }
     }
@@ -216,18 +207,9 @@ impl Backup {
         }
     }
 
-    fn is_on_disks(&self) -> bool {
-        self.config.store.disks().is_some()
-    }
-
     /// Returns the pauses after failures, which grow up to `longest`.
-    fn backoff(&self, longest: Duration) -> Backoff {
-        let first = if self.is_on_disks() {
-            DISK_RETRY_INTERVAL
-        } else {
-            self.config.interval
-        };
-        Backoff::new(first.min(longest), longest)
+    fn backoff(longest: Duration) -> Backoff {
+        Backoff::new(DISK_RETRY_INTERVAL.min(longest), longest)
     }
 
     /// Returns the node's view of the backup.
@@ -239,7 +221,6 @@ impl Backup {
             now_ms: node.clock().now().as_millis(),
             held_bytes,
             max_held_bytes,
-            retention_ms: Some(millis(self.config.policy.borrow().retention)),
             is_hold_full: held_bytes > max_held_bytes,
             ..status
         })
@@ -286,7 +267,7 @@ impl Backup {
         if progress.has_base() {
             progress.status.restorable_ms = progress.shipped_ms.max(progress.status.snapshot_ms);
             let mut epoch = progress.shipped.topology_epoch;
-            if self.is_on_disks() {
+            if self.config.store.disks().is_some() {
                 // A drain must also wait until the backup itself has left the disk.
                 epoch = epoch.min(progress.upkeep.topology_epoch);
             }
@@ -296,7 +277,7 @@ impl Backup {
         let export = |name, old_ms, new_ms: u64| {
             let gauge = self.metrics.gauge(name, &[]);
             // Replicas in one process share the gauges, and those that do not write must leave them alone.
-            if self.config.policy.borrow().exports_times && (old_ms > 0 || new_ms > 0) {
+            if *self.config.exports_times.borrow() && (old_ms > 0 || new_ms > 0) {
                 gauge.set(gauge_value(new_ms / 1000));
             }
         };
@@ -328,15 +309,13 @@ impl Backup {
         };
         failures.inc();
         let error = cairn_runtime::error_chain(error);
-        if !had_failed && self.is_on_disks() {
+        if !had_failed {
             // This is normal while a cluster starts. The status warns if it lasts.
             tracing::info!(
                 kind,
                 reason = error,
                 "the backup of the metadata has to wait"
             );
-        } else if !had_failed {
-            tracing::warn!(kind, error, "failed to back up the metadata; retrying");
         }
         error
     }

@@ -117,8 +117,8 @@ mod watermark;
 
 pub use assumed_voters::AssumedVoters;
 pub use backup::{
-    BackupConfig, BackupError, BackupPolicy, BackupStore, DiskUpkeep, FileVersion, FileVersions,
-    FrozenMetadata, LockSupport, UpkeepReport, VersionLock, VersionedFile,
+    BackupConfig, BackupError, BackupStore, DiskUpkeep, FileVersion, FileVersions, FrozenMetadata,
+    LockSupport, UpkeepReport, VersionLock, VersionedFile,
 };
 pub use config::{Dial, MeasureMemory, MetaConfig};
 pub use damage::{record as record_damage, recorded_damage, set_aside};

@@ -41,7 +41,7 @@ pub(crate) use cairn_rpc::proto::meta::{DiskStatus, RowSpace};
 pub(crate) use cairn_rpc::proto::meta::{Leadership, VoterSet};
 /// Protobuf messages in the files of a backup.
 pub(crate) use cairn_rpc::proto::raft::{
-    BackupEntries, BackupPlace, BackupRows, BackupSegment, BackupSnapshot, BackupTables,
+    BackupEntries, BackupRows, BackupSegment, BackupSnapshot, BackupTables,
 };
 pub use hosted::HostedService;
 pub(crate) use hosted::HostedServices;

@@ -34,11 +34,11 @@ pub(super) fn everything(arguments: &FullRestoreArguments) -> Result<()> {
     let environment = Environment::of_process()?;
     let mut config = Config::load(arguments.config.as_deref(), &environment)?;
     if let Some(from) = &arguments.from {
-        config.backup.set_place(if from.contains("://") {
+        config.backup.destination = if from.contains("://") {
             from.clone()
         } else {
             std::path::absolute(from)?.display().to_string()
-        });
+        };
     }
     if let Some(file) = &arguments.master_key_file {
         config.cluster.master_key_file.clone_from(file);
@@ -91,10 +91,8 @@ pub(super) fn run(
     );
     let environment = Environment::of_process()?;
     let mut config = Config::load(target.config.as_deref(), &environment)?;
-    // A backup of the metadata at that place would be from the time when it was `backup.url`.
-    config.backup.destination.clear();
-    if let Some(url) = arguments.from_backup.as_ref().filter(|url| !url.is_empty()) {
-        config.backup.set_place(url.clone());
+    if let Some(place) = &arguments.from_backup {
+        config.backup.destination.clone_from(place);
     }
     if let Some(file) = &arguments.master_key_file {
         config.cluster.master_key_file.clone_from(file);
@@ -210,10 +208,7 @@ async fn build_node(
     } else if arguments.from_replica {
         MetadataDraft::from_replica(target)
     } else {
-        let location = backup::location(&config.backup)?.context(
-            "backup.url is not set: use --from-disks, or give the location after --from-backup; for a backup at \
-             backup.destination, run `cairn restore`",
-        )?;
+        let location = backup::location(&config.backup)?.context("--from-backup needs a place")?;
         MetadataDraft::from_place(&location.open(), cluster, arguments.history, target).await
     }
 }

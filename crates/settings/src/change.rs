@@ -158,7 +158,6 @@ impl Keeper {
             let (next, changed) = change
                 .edit(&progress.record)
                 .map_err(ChangeError::Refused)?;
-            self.check_backup_place(change)?;
             if change.test.is_none() {
                 let of_tiers = Box::pin(self.check_tiers(&progress.record, &next)).await?;
                 if !change.yes {
@@ -262,19 +261,6 @@ impl Keeper {
     /// Returns the settings of this process with one area of `record`.
     pub(crate) fn config_of(&self, record: &Record, area: Area) -> Result<Config, ChangeError> {
         self.checked(area, &self.as_seen_here(record, area).readable_values(area))
-    }
-
-    /// Refuses a place for the backup that would have no effect.
-    fn check_backup_place(&self, change: &Change) -> Result<(), ChangeError> {
-        let mut names = change.set.keys();
-        if !self.config.backup.url.is_empty()
-            && names.any(|name| store_wide::is_of_backup_place(name))
-        {
-            return Err(ChangeError::refused(
-                "the place of the backup is pinned by backup.url: rename that to backup.destination, or remove it and restart",
-            ));
-        }
-        Ok(())
     }
 }
 

@@ -48,8 +48,7 @@ impl Keeper {
     pub(crate) fn unshortened_backups(&self, record: &Record, next: &Record) -> Option<String> {
         let (old, new) = self.backup_sections(record, next)?;
         let is_lower = new.retention < old.retention || new.keep.is_lower_than(old.keep);
-        // Snapshots of a cluster's metadata have no retention of their own.
-        let has_points = !old.place().is_empty() && (old.url.is_empty() || self.is_alone());
+        let has_points = !old.destination.is_empty();
         (is_lower && has_points).then(|| {
             "existing backups keep their longer retention: `cairn admin backup prune --shorten` shows what the new one \
              would delete"
@@ -112,10 +111,10 @@ impl Keeper {
 /// Returns a line for each rule by which `new` keeps backups for less time than `old`.
 fn lowered_retention(old: &BackupSection, new: &BackupSection) -> Vec<String> {
     let mut lines = Vec::new();
-    if new.place().is_empty() {
+    if new.destination.is_empty() {
         return lines;
     }
-    let had_place = !old.place().is_empty();
+    let had_place = !old.destination.is_empty();
     if new.retention < old.retention && (had_place || new.retention.get() < SHORT_RETENTION) {
         lines.push(format!(
             "{RETENTION} falls from {} to {}: new backups are deleted at that age",

@@ -85,10 +85,8 @@ impl Keeper {
     /// Whether a change names the destination, and leaves none. A start without its pin may have removed it already.
     fn ends_backups(&self, change: &Change, next: &Record) -> bool {
         let mut names = change.set.keys().chain(&change.unset);
-        let is_named_by_url = self.is_alone() && !self.config.backup.url.is_empty();
         names.any(|name| is_within(DESTINATION, name))
             && self.backup_text(next, DESTINATION).is_empty()
-            && !is_named_by_url
     }
 
     /// Returns the value of a setting of the backup in this process; empty if it has none.

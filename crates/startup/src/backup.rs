@@ -4,7 +4,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use cairn_backup::histories::BackupContents;
 use cairn_backup::metadata::MetadataBackup;
 use cairn_backup::points::SourceStore;
 use cairn_backup::schedule::{
@@ -19,7 +18,6 @@ use cairn_types::mode::Mode;
 
 use crate::clients::remotes::{Places, Remotes};
 use crate::services::Services;
-use crate::settings::backup::metadata_policy;
 
 /// Function that returns the engine through which the blobs are read. It may spawn tasks in its argument.
 pub type EngineSource = Box<dyn Fn(&Tasks) -> Result<Engine> + Send + Sync>;
@@ -32,7 +30,7 @@ pub struct BackupParts {
     pub settings: Arc<Keeper>,
     /// Receiver of the calls about the backup.
     pub service: Arc<BackupService>,
-    /// Backup of the metadata, which shares the retention and the gauges.
+    /// Backup of the metadata, which shares the gauges.
     pub metadata: Arc<MetadataBackup>,
     /// Source of the engine, which is called only if there is a place.
     pub engine: EngineSource,
@@ -53,12 +51,9 @@ impl BackupParts {
     fn start_schedule(&self, places: &Places, tasks: &Tasks) -> Result<()> {
         let config = &places.backup_config;
         let section = &config.backup;
-        self.metadata.set_policy(metadata_policy(section));
-        self.service
-            .set_destination(match places.settings.backup_contents {
-                BackupContents::Everything => section.place(),
-                BackupContents::Metadata => "",
-            });
+        self.metadata
+            .set_exports_times(section.destination.is_empty());
+        self.service.set_destination(&section.destination);
         let master_keys = self.services.master_keys.as_ref();
         let Some(keys) = master_keys.filter(|_| self.service.has_destination()) else {
             return Ok(());
@@ -75,8 +70,7 @@ impl BackupParts {
                 },
             },
             capacity_bytes: Some(section.capacity_bytes).filter(|bytes| *bytes > 0),
-            verify_period: config.backup_verify_period(),
-            is_named_by_url: !section.url.is_empty(),
+            verify_period: section.verify_period.get(),
         };
         let keeper = Arc::clone(&self.settings);
         let parts = ScheduleParts {

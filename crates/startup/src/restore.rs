@@ -49,7 +49,7 @@ pub fn source(
     Ok(RestoreSource {
         replaced: ReplacedStore::default(),
         store: location.open(),
-        place: section.place().to_owned(),
+        place: section.destination.clone(),
         ca_file,
         keys: keys.clone(),
         point: point.filter(|name| *name != LATEST).map(str::to_owned),
@@ -144,10 +144,10 @@ impl Clients {
             shards: self.shards.clone(),
             engine: Engine::new(parts, engine_config),
             keys: keys.cloned(),
-            configured_place: section.place().to_owned(),
+            configured_place: section.destination.clone(),
             open_place: Box::new(move |place: &str, ca_file: &str| {
                 let mut section = section.clone();
-                section.set_place(place.to_owned());
+                place.clone_into(&mut section.destination);
                 if section.ca_file.as_os_str().is_empty() {
                     section.ca_file = ca_file.into();
                 }

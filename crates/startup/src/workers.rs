@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_backup::histories::BackupContents;
 use cairn_backup::points::TierCopyHolders;
 use cairn_cluster_client::{MetaClient, MutateError};
 use cairn_config::Config;
@@ -196,10 +195,8 @@ impl Clients {
 
     /// Returns the points of the backup of everything. A process that makes none still has the record of earlier ones.
     fn backup_points(&self, places: &Places, keys: Option<&KeyRing>) -> Arc<dyn BackupPoints> {
-        let has_points = places.settings.backup_contents == BackupContents::Everything;
-        let store = places.shared.backup().filter(|_| has_points);
         Arc::new(TierCopyHolders {
-            destination: store.zip(keys.cloned()),
+            destination: places.shared.backup().zip(keys.cloned()),
             meta: self.meta.clone(),
             topology: self.topology.clone(),
         })

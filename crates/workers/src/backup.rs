@@ -73,22 +73,13 @@ pub(crate) async fn releasable(blobs: &Blobs, group: GroupId, page: &[FreedBlob]
     released.map(|freed| freed.blob).collect()
 }
 
-/// Returns the next step for an operator whose work waits for the backup.
-pub(crate) async fn advice(blobs: &Blobs, layout: &Layout) -> &'static str {
-    if layout.controls().is_quiet
-        && let Ok(Some(backup)) = blobs.backup().await
-        && !backup.is_on_disks
-    {
-        "a quiet store writes nothing to the place of its backup; if this is the real one, run `cairn recover --real`"
-    } else {
-        "see `cairn admin backup`"
-    }
-}
+/// Next step for an operator whose work waits for the backup.
+pub(crate) const ADVICE: &str = "see `cairn admin backup`";
 
 /// Waits until the backup has the topology of `layout`, if a backup is configured.
 ///
 /// # Errors
-/// When the backup fails, is late or is held back.
+/// When the backup fails or is late.
 pub(crate) async fn await_topology(blobs: &Blobs, layout: &Layout) -> Result<(), Obstacle> {
     let epoch = layout.topology().epoch;
     let shipping = async {
@@ -97,9 +88,6 @@ pub(crate) async fn await_topology(blobs: &Blobs, layout: &Layout) -> Result<(),
                 Ok(None) => return true,
                 Ok(Some(backup)) if backup.saved_topology_epoch >= epoch.get() => return true,
                 Ok(Some(backup)) if !backup.log_error.is_empty() => return false,
-                Ok(Some(backup)) if layout.controls().is_quiet && !backup.is_on_disks => {
-                    return false;
-                }
                 Ok(Some(_)) | Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
@@ -108,10 +96,7 @@ pub(crate) async fn await_topology(blobs: &Blobs, layout: &Layout) -> Result<(),
         Ok(true) => Ok(()),
         Ok(false) | Err(_) => Err(Obstacle {
             reason: "a move cannot finish until the backup of the metadata has it".to_owned(),
-            advice: format!(
-                "{}, and keep the old disks until then",
-                advice(blobs, layout).await
-            ),
+            advice: format!("{ADVICE}, and keep the old disks until then"),
         }),
     }
 }

@@ -404,8 +404,7 @@ impl Converter {
             let (mut entries, after) = conversion::page(&blobs, layout, &is_selected, from).await?;
             entries.retain(|entry| job.covers(entry) && destinations.is_due(entry));
             if !entries.is_empty() && !backup::has_room(&self.meta).await {
-                let advice = backup::advice(&blobs, layout).await;
-                job.note = format!("{BACKUP_NOTE}: {advice}");
+                job.note = format!("{BACKUP_NOTE}: {}", backup::ADVICE);
                 return Ok((RoundResult::Idle, Some(from)));
             }
             // The time starts after the first query, so that a round makes progress however slow that is.

@@ -16,8 +16,8 @@ pub struct PruneRequest {
     pub forget: Vec<String>,
     /// Whether the present retention replaces the one that each point was made with.
     pub shortens: bool,
-    /// Whether to take only as many points beyond the present retention as the last backup needs to fit into the full
-    /// place. Meant for a request without the other fields.
+    /// Ignored. Processes of the previous release send the field with each request.
+    #[serde(skip_serializing)]
     pub makes_room: bool,
 }
 

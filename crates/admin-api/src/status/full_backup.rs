@@ -85,8 +85,7 @@ pub struct FullBackup {
     pub is_outdated: bool,
     /// Bytes that the running or the last backup has sent.
     pub sent_bytes: u64,
-    /// Time since which every file of the newest point has been read back intact. Until then, with `backup.url`, the
-    /// time at which a requested check has last passed.
+    /// Time since which every file of the newest point has been read back intact.
     pub verified_ms: Option<u64>,
     /// Checks of all points; `None` unless the newest one can be restored.
     pub read_back: Option<ReadBack>,

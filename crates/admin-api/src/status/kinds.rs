@@ -250,7 +250,7 @@ kinds! {
         page: BACKUPS,
     }
     NoBackup = "no-backup", Warning, "No backup of the objects" {
-        meaning: "A single server would lose objects with one disk, and has no backup of them. Or a cluster's backup of the metadata in `backup.url` lacks the small objects.",
+        meaning: "A single server would lose objects with one disk, and has no backup of them.",
         consequence: "Objects that are lost with their disks cannot be restored.",
         cure: "Set `backup.destination`.",
         page: BACKUPS,

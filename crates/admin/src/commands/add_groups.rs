@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
-use cairn_status::inspect::backup::history::NO_BACKUP_WHILE_QUIET;
 use cairn_status::inspect::metadata::query::query_meta_nodes;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{DATA_GROUPS_VERSION, MAX_DATA_GROUPS, MaintenanceMutation};
 use serde::{Deserialize, Serialize};
 
-use super::{Admin, backup, clock};
+use super::{Admin, clock};
 
 /// Path of the endpoint that takes an [`AddGroups`].
 pub const PATH: &str = "/admin/v1/add-groups";
@@ -76,11 +75,6 @@ pub(crate) async fn run(admin: &Admin, request: AddGroups) -> Result<AddedGroups
         return Err(ChangeError::refused(
             "the system clock has made a step: see `cairn admin clock` first",
         ));
-    }
-    if added > 0 && backup::is_held_back(manager).await {
-        return Err(ChangeError::Refused(format!(
-            "new groups wait for the backup, and {NO_BACKUP_WHILE_QUIET}"
-        )));
     }
     if added > 0 && !is_dry_run {
         let metadata = query_meta_nodes(&manager.meta, &layout).await;

@@ -70,10 +70,7 @@ pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
         backup.findings.extend(lost);
         backup.former_places = known.former;
     }
-    if manager.topology.current().controls().is_quiet
-        && backup.location.is_some()
-        && !backup.is_on_disks
-    {
+    if manager.topology.current().controls().is_quiet && backup.is_of_everything {
         backup
             .findings
             .retain(|finding| !follows_from_quiet(finding));
@@ -86,15 +83,8 @@ pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
 
 /// Looks at the place again, and repeats a failed attempt, after an operator has removed an obstacle.
 pub(super) async fn resume(manager: &ClusterManager) {
-    let metadata = query(manager).await;
-    if views::combine(&metadata).is_some() {
-        return look(manager, &BackupCall::Resume).await;
-    }
-    let backup = Backup::of(&metadata);
-    if !backup.is_on_disks && backup.log_error.is_some() {
-        let is_verify_only = true;
-        // Without the request, the writer tries again within its interval.
-        let _ = try_request(manager, BackupRequest { is_verify_only }).await;
+    if views::combine(&query(manager).await).is_some() {
+        look(manager, &BackupCall::Resume).await;
     }
 }
 
@@ -105,15 +95,6 @@ async fn look(manager: &ClusterManager, call: &BackupCall) {
 
 async fn query(manager: &ClusterManager) -> MetadataReport {
     query_meta_nodes(&manager.meta, &manager.topology.current()).await
-}
-
-/// Returns whether the metadata is not backed up because the store is quiet. Moves and new groups then wait.
-pub(crate) async fn is_held_back(manager: &ClusterManager) -> bool {
-    if !manager.topology.current().controls().is_quiet {
-        return false;
-    }
-    let backup = Backup::of(&query(manager).await);
-    backup.location.is_some() && !backup.is_on_disks
 }
 
 /// Describes the backup of everything if there is one, and else that of the metadata.
@@ -213,11 +194,9 @@ fn of_everything(
 
 /// Passes a request to the node that writes the backup.
 pub(crate) async fn request(admin: &Admin, body: BackupRequest) -> Result<Backup, ChangeError> {
-    if admin.manager.layout().await?.controls().is_quiet {
-        let backup = show(admin).await?;
-        if backup.location.is_some() && !backup.is_on_disks {
-            return Err(ChangeError::refused(NO_BACKUP_WHILE_QUIET));
-        }
+    let is_quiet = admin.manager.layout().await?.controls().is_quiet;
+    if is_quiet && show(admin).await?.is_of_everything {
+        return Err(ChangeError::refused(NO_BACKUP_WHILE_QUIET));
     }
     // A request that arrives twice causes at most one more backup.
     repeat_during_election(admin, || try_request(&admin.manager, body)).await

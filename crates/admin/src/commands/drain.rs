@@ -7,12 +7,11 @@ use cairn_admin_api::ChangeError;
 use cairn_admin_api::units::{Size, counted};
 use cairn_census::placement::{PlannedMove, drain_plan};
 use cairn_census::reports::Obstacle;
-use cairn_status::inspect::backup::history::NO_BACKUP_WHILE_QUIET;
 use cairn_types::cluster::DiskState;
 use cairn_types::id::DiskId;
 use serde::{Deserialize, Serialize};
 
-use super::{Admin, backup};
+use super::Admin;
 pub use crate::manage::outlook::Move;
 use crate::manage::outlook::{Outlook, groups_on, node_name};
 
@@ -113,10 +112,6 @@ pub(crate) async fn run(admin: &Admin, request: DrainRequest) -> Result<DrainSta
         let is_draining = |disk: &DiskId| outlook.layout.condition(*disk).is_draining();
         if disks.iter().all(is_draining) {
             status.losses.clear();
-        }
-        if status.placement_groups > 0 && backup::is_held_back(manager).await {
-            let warning = format!("the drain waits for the backup, and {NO_BACKUP_WHILE_QUIET}");
-            status.warnings.push(warning);
         }
         if request.action == DrainAction::DryRun {
             let groups = counted(status.placement_groups, "placement group");

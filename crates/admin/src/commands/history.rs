@@ -137,7 +137,7 @@ pub(crate) async fn promote(
         lifecycle_buckets: lifecycle_buckets(&buckets).await?,
         consumers: held.map(|one| ConsumerStatus::new(one, now)).collect(),
         tiers,
-        backup: backup.location.filter(|_| !backup.is_on_disks),
+        backup: backup.location.filter(|_| backup.is_of_everything),
     };
     if !request.is_dry_run {
         end_quiet(admin).await?;

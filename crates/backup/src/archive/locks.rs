@@ -1,4 +1,4 @@
-//! Locks a point and its files, if the place has Object Lock and `usage` allows that.
+//! Locks a point and its files, if the place has Object Lock.
 //!
 //! A new file gets its lock with the request that stores it. The locks of volumes last somewhat longer than the point
 //! needs, and `volume_locks` remembers until when, so that most backups extend few of them. All times are on the
@@ -11,7 +11,6 @@ mod confirmation;
 pub(super) mod locker;
 #[cfg(test)]
 mod tests;
-mod usage;
 mod volume_locks;
 
 use std::io;
@@ -50,9 +49,6 @@ impl Archive {
         let Some(place) = self.store.versions() else {
             return Ok(self);
         };
-        if !self.uses_locks().await? {
-            return Ok(self);
-        }
         let support = place.examine().await?;
         self.locker = Some(Arc::new(Locker::new(support, retention, clock)));
         Ok(self)

@@ -83,9 +83,6 @@ impl Archive {
     /// # Errors
     /// When the place fails.
     pub(crate) async fn versions(&self) -> Result<Option<Versions<'_>>, Error> {
-        if self.store.versions().is_none() || !self.uses_locks().await? {
-            return Ok(None);
-        }
         let place = of_place(self.store.as_ref()).await?;
         Ok(place.map(|place| Versions {
             archive: self,

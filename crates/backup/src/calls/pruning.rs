@@ -36,12 +36,6 @@ pub(super) async fn review(
     let mut vanished = schedule.site.vanished_points(&listed_numbers);
     vanished.retain(|number| request.forget.iter().any(|name| is_name_of(name, *number)));
     let mut numbers = match (request.forget.as_slice(), request.shortens) {
-        _ if request.makes_room => {
-            let proposed = schedule.points_for_room.lock().clone();
-            let mut numbers = plan.expendable_if_shortened();
-            numbers.retain(|number| proposed.contains(number));
-            numbers
-        }
         ([], false) => plan.expired(),
         ([], true) => plan.expired_if_shortened(),
         (names, _) => {

@@ -53,8 +53,7 @@ pub(crate) type Fence = Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;
 
 /// Use of a place.
 pub(super) enum Kind {
-    FullBackup,
-    MetadataBackup,
+    Backup,
     /// Cold tier, with its name in the settings.
     Tier(String),
     /// State directory of a single server, which copies on the same machine share.
@@ -136,7 +135,7 @@ impl Place {
     /// Returns the section of the place's settings.
     pub(super) fn name(&self) -> String {
         match &self.kind {
-            Kind::FullBackup | Kind::MetadataBackup => "backup".to_owned(),
+            Kind::Backup => "backup".to_owned(),
             Kind::Tier(name) => place_of_tier(name),
             Kind::StateDirectory => "serve.state_directory".to_owned(),
         }
@@ -220,7 +219,7 @@ impl Place {
         let is_batched = access == Access::Delete
             || matches!(self.kind, Kind::Tier(_))
             || (access == Access::Write
-                && matches!(self.kind, Kind::FullBackup)
+                && matches!(self.kind, Kind::Backup)
                 && self.files.versions().is_some());
         let covers = |(at, checked)| checked == access && now < at + BATCH_GRACE;
         if is_batched && progress.passed.is_some_and(covers) {
@@ -427,21 +426,19 @@ impl Place {
         Ok(self.files.get(path).await?.is_none() && !self.has_backups_beside(path).await?)
     }
 
-    /// Whether the folder of this mark has points or snapshots. They show that the place is no empty mount point,
-    /// although an earlier release has left no mark there, or somebody has deleted all that is not locked.
+    /// Whether the folder of this mark has points. They show that the place is no empty mount point,
+    /// although the mark was never written, or somebody has deleted all that is not locked.
     async fn has_backups_beside(&self, mark: &str) -> io::Result<bool> {
-        let history = mark.trim_end_matches("mark");
-        let folder = match self.kind {
-            Kind::FullBackup => format!("{history}points/"),
-            Kind::MetadataBackup => format!("{history}snapshots/"),
-            Kind::Tier(_) | Kind::StateDirectory => return Ok(false),
-        };
+        if !matches!(self.kind, Kind::Backup) {
+            return Ok(false);
+        }
+        let folder = format!("{}points/", mark.trim_end_matches("mark"));
         if !self.files.list(&folder).await?.is_empty() {
             return Ok(true);
         }
         // Delete markers may hide locked points.
-        match (&self.kind, self.files.versions()) {
-            (Kind::FullBackup, Some(versions)) if versions.has_object_lock().await? => {
+        match self.files.versions() {
+            Some(versions) if versions.has_object_lock().await? => {
                 Ok(versions.files(&folder).try_next().await?.is_some())
             }
             _ => Ok(false),
@@ -453,22 +450,20 @@ impl Place {
     fn path(&self, connection: &Connection, history_ms: u64, file: &str) -> Option<String> {
         let cluster = connection.topology.current().topology().cluster;
         match &self.kind {
-            Kind::FullBackup => Some(format!("{cluster}-{history_ms}/{file}")),
-            Kind::MetadataBackup => Some(format!("{cluster}/{history_ms:013}/{file}")),
+            Kind::Backup => Some(format!("{cluster}-{history_ms}/{file}")),
             Kind::Tier(name) => Some(format!("{file}-{cluster}-{name}")),
             Kind::StateDirectory => None,
         }
     }
 
     /// Returns the names of the files with the last promotion, which all histories share; none in a tier. This store
-    /// writes the first. A copy of a cluster may use the same place for the other kind of backup.
+    /// writes the first. The second is in the folder of a backup of the metadata alone, which a place may still have.
     fn promotion_paths(&self, connection: &Connection) -> Vec<String> {
         let cluster = connection.topology.current().topology().cluster;
         let of_everything = format!("promotion-{cluster}");
         let of_metadata = format!("{cluster}/promotion");
         match self.kind {
-            Kind::FullBackup => vec![of_everything, of_metadata],
-            Kind::MetadataBackup => vec![of_metadata, of_everything],
+            Kind::Backup => vec![of_everything, of_metadata],
             Kind::StateDirectory => vec![of_everything],
             Kind::Tier(_) => Vec::new(),
         }

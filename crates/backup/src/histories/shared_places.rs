@@ -20,16 +20,6 @@ use crate::places::Location;
 /// Time for which a start or an operator's command waits for the places.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Backup that a process writes to the place in its settings. Each has its own folders, in which the mark lies.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum BackupContents {
-    /// Points with the metadata and all objects.
-    #[default]
-    Everything,
-    /// Snapshots and log segments.
-    Metadata,
-}
-
 /// Places that the settings of a process name.
 #[derive(Clone, Default)]
 pub struct PlaceSettings {
@@ -37,10 +27,8 @@ pub struct PlaceSettings {
     pub server_name: String,
     /// State directory of a single server, which copies on the same machine share.
     pub state_directory: Option<PathBuf>,
-    /// Place that `backup.destination` or `backup.url` names.
+    /// Place that `backup.destination` names.
     pub backup: Option<Location>,
-    /// Backup that is written to `backup`.
-    pub backup_contents: BackupContents,
     /// Cold tiers, by name.
     pub tiers: BTreeMap<String, Location>,
 }
@@ -65,10 +53,6 @@ impl SharedPlaces {
         let place = |kind, location: &Location| {
             Place::new(kind, location.full_name(), location.open(), &process)
         };
-        let backup_kind = match settings.backup_contents {
-            BackupContents::Everything => Kind::FullBackup,
-            BackupContents::Metadata => Kind::MetadataBackup,
-        };
         let state = settings.state_directory.map(Location::Directory);
         let tiers = settings.tiers.into_iter();
         Self {
@@ -76,7 +60,7 @@ impl SharedPlaces {
             backup: settings
                 .backup
                 .as_ref()
-                .map(|location| place(backup_kind, location)),
+                .map(|location| place(Kind::Backup, location)),
             backup_directory: match settings.backup {
                 Some(Location::Directory(path)) => Some(path),
                 Some(Location::Bucket { .. }) | None => None,
@@ -86,18 +70,6 @@ impl SharedPlaces {
                 .collect(),
             state: state.map(|location| place(Kind::StateDirectory, &location)),
         }
-    }
-
-    /// Creates the places that follow these after a change of the settings. The place of a metadata's backup stays the
-    /// same, because the metadata node keeps writing to it.
-    #[must_use]
-    pub fn successor(&self, settings: PlaceSettings) -> Self {
-        let keeps_backup = settings.backup_contents == BackupContents::Metadata;
-        let mut next = Self::new(settings);
-        if keeps_backup {
-            next.backup.clone_from(&self.backup);
-        }
-        next
     }
 
     /// Returns the files of the backup. They can be changed only after `keep`, and while the mark is the store's own.

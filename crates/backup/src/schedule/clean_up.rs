@@ -84,7 +84,7 @@ impl Schedule {
     }
 
     /// Deletes expired points, also the last but one, until the backup that has just failed would fit.
-    /// Returns whether that has deleted a point and freed space. If they are too few, fills `points_for_room`.
+    /// Returns whether that has deleted a point and freed space. If they are too few, sets `shortening_makes_room`.
     pub(super) async fn make_room(&self, archive: &Archive) -> Result<bool> {
         let attempt = self.site.state();
         let lacking_bytes = attempt
@@ -99,10 +99,10 @@ impl Schedule {
         };
         let Some(expendable) = choose(&plan.expendable()) else {
             let proposed = choose(&plan.expendable_if_shortened());
-            *self.points_for_room.lock() = proposed.unwrap_or_default();
+            *self.shortening_makes_room.lock() = proposed.is_some_and(|points| !points.is_empty());
             return Ok(false);
         };
-        self.points_for_room.lock().clear();
+        *self.shortening_makes_room.lock() = false;
         tracing::info!(points = ?expendable, "the backup's place is full, so expired backups give way");
         let used_bytes = survey.used_bytes;
         self.remove(&mut survey, &expendable, Sweep::All).await?;

@@ -466,14 +466,8 @@ impl Lookout {
     fn describe(&self, backup: &mut FullBackup, newest: Option<&NewestPoint>, memory: &Memory) {
         let point = newest.map(|newest| &newest.point);
         backup.restorable_ms = point.map(|point| point.time_ms);
-        backup.verified_ms = newest.and_then(|newest| {
-            let passed_ms = newest
-                .checks
-                .passed_ms
-                .filter(|_| self.site.is_named_by_url);
-            let verified_ms = newest.checks.verified_ms(newest.point.volumes());
-            verified_ms.or(passed_ms)
-        });
+        backup.verified_ms =
+            newest.and_then(|newest| newest.checks.verified_ms(newest.point.volumes()));
         backup.read_back = newest.map(|newest| self.summarize(memory, &newest.checks));
         backup.archived_file = newest.and_then(|newest| newest.archived_file.clone());
         backup.len_bytes = point.map_or(0, |point| point.len_bytes);

@@ -30,9 +30,6 @@ pub struct ScheduleSettings {
     pub capacity_bytes: Option<u64>,
     /// Time within which each file of all points is read back; 0 for only on request.
     pub verify_period: Duration,
-    /// Whether `backup.url` names the place. That name begins no locks, leaves the gauges `cairn_backup_…` to the
-    /// metadata's backup, and keeps showing the last requested check after later points.
-    pub is_named_by_url: bool,
 }
 
 /// Parts of a running store that the schedule uses.

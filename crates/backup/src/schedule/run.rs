@@ -47,8 +47,8 @@ impl Schedule {
                 Ok(false) => break,
                 Err(error) => {
                     tracing::debug!(%error, "failed to make room for a backup");
-                    // The points that an earlier backup has proposed may not make room for this one.
-                    self.points_for_room.lock().clear();
+                    // The result for an earlier backup may not apply to this one.
+                    *self.shortening_makes_room.lock() = false;
                     break;
                 }
             }

@@ -13,8 +13,8 @@ use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Mutex, SharedClock};
 
 use super::roll::Roll;
-use super::{LocalMetadata, ScheduleParts, ScheduleSettings};
-use crate::archive::{Archive, LockUsage};
+use super::{LocalMetadata, ScheduleParts};
+use crate::archive::Archive;
 use crate::error::Error;
 use crate::points::SourceStore;
 
@@ -30,29 +30,17 @@ pub(crate) struct Site {
     pub(crate) meta: MetaClient,
     pub(crate) origin: SourceStore,
     pub(super) local: LocalMetadata,
-    /// See `ScheduleSettings::is_named_by_url`.
-    pub(super) is_named_by_url: bool,
     /// Expiry of each point of the present history by its number, as of the last attempt at a backup.
     pub(crate) expiries: Mutex<BTreeMap<u64, u64>>,
     /// Copy of the roll in the agenda.
     pub(super) roll: Mutex<Roll>,
-    lock_usage: LockUsage,
     metrics: Metrics,
     /// Term in which this process writes the backup, and the state of the backup; `None` while it does not.
     published: Mutex<Option<(u64, FullBackup)>>,
 }
 
 impl Site {
-    pub(super) fn new(
-        store: Arc<dyn BackupStore>,
-        settings: ScheduleSettings,
-        parts: ScheduleParts,
-    ) -> Self {
-        let lock_usage = if settings.is_named_by_url {
-            LockUsage::IfBegun(Arc::default())
-        } else {
-            LockUsage::Always
-        };
+    pub(super) fn new(store: Arc<dyn BackupStore>, parts: ScheduleParts) -> Self {
         Self {
             store,
             clock: Arc::clone(parts.origin.meta.clock()),
@@ -61,10 +49,8 @@ impl Site {
             meta: parts.origin.meta.clone(),
             origin: parts.origin,
             local: parts.local,
-            is_named_by_url: settings.is_named_by_url,
             expiries: Mutex::default(),
             roll: Mutex::default(),
-            lock_usage,
             metrics: parts.metrics,
             published: Mutex::default(),
         }
@@ -73,23 +59,19 @@ impl Site {
     /// Returns the files of the store's present history. Fails during an election.
     pub(crate) fn archive(&self) -> Result<Archive> {
         let history_ms = self.local.root_leader()?.meta.history_ms();
-        let archive = Archive::new(
+        Ok(Archive::new(
             Arc::clone(&self.store),
             &self.keys,
             self.origin.topology.current().topology().cluster,
             history_ms.context("the metadata cannot be read")?,
-        );
-        Ok(archive.with_lock_usage(self.lock_usage.clone()))
+        ))
     }
 
     /// Returns the files of all histories of the store.
     pub(crate) async fn archives(&self) -> Result<Vec<Archive>, Error> {
         let cluster = self.origin.topology.current().topology().cluster;
         let all = Archive::find(&self.store, &self.keys).await?.into_iter();
-        let own = all.filter(|archive| archive.cluster == cluster);
-        Ok(own
-            .map(|archive| archive.with_lock_usage(self.lock_usage.clone()))
-            .collect())
+        Ok(all.filter(|archive| archive.cluster == cluster).collect())
     }
 
     /// Returns the numbers of the older points that somebody else has deleted from a place that has `listed`.
@@ -149,10 +131,8 @@ impl Site {
             state.restorable_ms,
         );
         export("cairn_full_backup_verified_time_seconds", state.verified_ms);
-        if !self.is_named_by_url {
-            export("cairn_backup_restorable_time_seconds", state.restorable_ms);
-            export("cairn_backup_verified_time_seconds", state.verified_ms);
-        }
+        export("cairn_backup_restorable_time_seconds", state.restorable_ms);
+        export("cairn_backup_verified_time_seconds", state.verified_ms);
     }
 
     pub(super) fn count_written(&self, len_bytes: u64) {

@@ -31,8 +31,6 @@ pub(crate) struct Checks {
     pub(crate) doubted_point: Option<u64>,
     /// Numbers of the points that were in doubt when a later one was added.
     pub(crate) earlier_doubted_points: BTreeSet<u64>,
-    /// Time at which a requested check of any point has last passed, in milliseconds since 1970.
-    pub(crate) passed_ms: Option<u64>,
     /// Number of the point that was written last, so that its loss is noticed.
     pub(crate) newest_point: Option<u64>,
     /// Number of the last point that has replaced a damaged one.

@@ -16,11 +16,9 @@ use cairn_admin::backup::{BackupRequest, REQUEST_PATH, STATUS_PATH};
 use cairn_admin_api::backup::describe_place;
 use cairn_admin_api::status::{BackupActivity, ReadBack};
 use cairn_admin_api::units::{Seconds, Size, Time, counted, span};
-use cairn_config::Period;
 use cairn_status::inspect::backup::metadata::{Backup, NO_BACKUP};
 use clap::{Args, Subcommand};
 
-use super::consent::Consent;
 use super::progress::{Progress, Unit};
 use super::steps::Waited;
 use super::wait::WaitArguments;
@@ -32,17 +30,6 @@ use crate::text::Text;
 pub(crate) struct BackupArguments {
     #[command(subcommand)]
     command: Option<BackupCommand>,
-}
-
-/// Options of `cairn admin backup now`.
-#[derive(Debug, Args)]
-struct NowArguments {
-    #[command(flatten)]
-    wait: WaitArguments,
-    /// In a full place, delete points beyond the present retention without a confirmation. Without a terminal, none is
-    /// deleted without this.
-    #[arg(long, requires = "wait")]
-    yes: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -60,13 +47,9 @@ enum BackupCommand {
     Restore(restore::RestoreArguments),
     /// Make a backup now.
     ///
-    /// With backup.destination, or backup.url on a single server, this sends all that has changed or is damaged there,
-    /// and `backup.verify_period` decides whether it is read back. Otherwise it takes a snapshot of the metadata, and
-    /// verifies it.
-    ///
-    /// With --wait, a backup that does not fit takes the space of points that only an earlier, longer retention keeps.
-    /// The command lists them first, and requires a confirmation.
-    Now(NowArguments),
+    /// With backup.destination, this sends all that has changed or is damaged there, and `backup.verify_period` decides
+    /// whether it is read back. Otherwise it takes a snapshot of the metadata, and verifies it.
+    Now(WaitArguments),
     /// Make a backup now, and read all of its files back.
     ///
     /// Its metadata is restored into a temporary directory, on the node that writes the backup. With --wait, exits
@@ -90,12 +73,8 @@ enum BackupCommand {
 }
 
 pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
-    let mut consent = Consent::default();
     let (wait, is_verify_only) = match &arguments.command {
-        Some(BackupCommand::Now(now)) => {
-            consent.yes = now.yes;
-            (&now.wait, false)
-        }
+        Some(BackupCommand::Now(wait)) => (wait, false),
         Some(BackupCommand::Verify(wait)) => (wait, true),
         Some(BackupCommand::Browse(arguments)) => return browse::run(cli, arguments),
         Some(BackupCommand::Restore(arguments)) => return restore::run(cli, arguments),
@@ -109,19 +88,7 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
             return Ok(exit_code(backup.is_sound()));
         }
     };
-    let mut waited = back_up(cli, wait, is_verify_only)?;
-    // The shortfall is an estimate. Each round deletes a point, so the rounds end.
-    while wait.wait && !is_verify_only && !waited.is_timed_out && waited.last.shortening_makes_room
-    {
-        match pruning::make_room(cli, consent, wait.timeout.map(Period::get)) {
-            Ok(true) => waited = back_up(cli, wait, is_verify_only)?,
-            Ok(false) => break,
-            Err(error) => {
-                report_line(&format!("{error:#}"));
-                break;
-            }
-        }
-    }
+    let waited = back_up(cli, wait, is_verify_only)?;
     let backup = &waited.last;
     cli.print(backup, || backup.text())?;
     let lacks_destination = is_verify_only && wait.wait && backup.is_on_disks;

@@ -1,7 +1,6 @@
 //! Names and framing of the files of a backup.
 //!
 //! ```text
-//! <cluster>/place                                    BackupPlace
 //! <cluster>/<history>/snapshots/<time>-<random>     BackupSnapshot
 //! <cluster>/<history>/rows/<time>-<random>/<group>-<part>   BackupRows
 //! <cluster>/<history>/log/<cut>-<start>-<random>-<end>     BackupSegment
@@ -119,10 +118,6 @@ impl Folder {
             }
         }
         Ok(Some(snapshot_ms))
-    }
-
-    pub(super) fn place(&self) -> String {
-        format!("{}/place", self.cluster)
     }
 
     /// Returns the name of a file or a subfolder.
@@ -247,13 +242,6 @@ impl Folder {
         Ok((blocking(|| decode(name, &content))?, content.len() as u64))
     }
 
-    /// Whether a file exists. Transfers the file, which costs less than a listing of the log.
-    pub(super) async fn has(&self, name: &str) -> Result<bool, BackupError> {
-        let content = self.store.get(name).await;
-        let content = content.map_err(|error| failed(self.store.as_ref(), "read", name, error))?;
-        Ok(content.is_some())
-    }
-
     pub(super) async fn delete(&self, name: &str) -> Result<(), BackupError> {
         let deleted = self.store.delete(name).await;
         deleted.map_err(|error| failed(self.store.as_ref(), "delete", name, error))
@@ -334,7 +322,13 @@ fn checksum(name: &str, body: &[u8]) -> [u8; 16] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::BackupPlace;
+
+    /// Message in `RELEASED`.
+    #[derive(Clone, PartialEq, Message)]
+    struct Marker {
+        #[prost(fixed64, tag = "1")]
+        id: u64,
+    }
 
     /// File of the first format. Later releases must still read it.
     const RELEASED: &str =
@@ -342,17 +336,17 @@ mod tests {
 
     #[test]
     fn released_file_is_read_only_unchanged_and_under_its_own_name() {
-        let place = BackupPlace { id: 7 };
+        let place = Marker { id: 7 };
         let written = encode("a/place", &place);
-        assert_eq!(decode::<BackupPlace>("a/place", &written).unwrap(), place);
+        assert_eq!(decode::<Marker>("a/place", &written).unwrap(), place);
         let file = hex::decode(RELEASED).unwrap();
-        assert_eq!(decode::<BackupPlace>("a/place", &file).unwrap(), place);
-        assert!(decode::<BackupPlace>("b/place", &file).is_err());
+        assert_eq!(decode::<Marker>("a/place", &file).unwrap(), place);
+        assert!(decode::<Marker>("b/place", &file).is_err());
         for at in 0..file.len() {
             let mut flipped = file.clone();
             flipped[at] ^= 4;
             for wrong in [&flipped, &file[..at]] {
-                let read = decode::<BackupPlace>("a/place", wrong);
+                let read = decode::<Marker>("a/place", wrong);
                 assert!(matches!(read, Err(BackupError::Damaged { .. })), "{at}");
             }
         }

@@ -4,16 +4,12 @@ use super::BackupError;
 use super::files::Folder;
 use crate::service::BackupSnapshot;
 
-/// Deletes the snapshots before `verified` that are older than `horizon_ms`, the parts of unfinished ones, and the
+/// Deletes the snapshots before `verified`, the parts of unfinished ones, and the
 /// segments that no snapshot needs.
-pub(super) async fn expire(
-    folder: &Folder,
-    verified: &str,
-    horizon_ms: u64,
-) -> Result<(), BackupError> {
+pub(super) async fn expire(folder: &Folder, verified: &str) -> Result<(), BackupError> {
     let mut kept = Vec::new();
-    for (time, name) in folder.snapshots().await? {
-        if time < horizon_ms && name.as_str() < verified {
+    for (_, name) in folder.snapshots().await? {
+        if name.as_str() < verified {
             folder.delete(&folder.snapshot(&name)).await?;
         } else {
             kept.push(name);
@@ -21,7 +17,7 @@ pub(super) async fn expire(
     }
     let mut has_deleted = false;
     for (_, name) in folder.numbered("rows/").await? {
-        if name.as_str() < verified && !kept.contains(&name) {
+        if name.as_str() < verified {
             if !has_deleted {
                 delete_segments(folder, &kept).await?;
                 has_deleted = true;

@@ -1,11 +1,9 @@
-//! Ships the committed entries of all groups as segments, while this node leads the root group. The other
-//! nodes only check that they reach the same place.
+//! Ships the committed entries of all groups as segments, while this node leads the root group.
 
 use std::sync::Arc;
 
 use cairn_rpc::bytes::from_u128;
 use cairn_runtime::jobs::{DiskNeed, Job, NoGroups};
-use cairn_runtime::random;
 use cairn_schema::decode_command;
 use cairn_types::namespace::{DataMutation, Mutation};
 use openraft::{EntryPayload, LogIdOptionExt};
@@ -20,7 +18,7 @@ use crate::group::Group;
 use crate::growth::founding_position;
 use crate::node::Node;
 use crate::service::messages::{Stored, entry_len};
-use crate::service::{BackupEntries, BackupPlace, BackupSegment, BackupStatus};
+use crate::service::{BackupEntries, BackupSegment, BackupStatus};
 
 /// Number of unshipped entries at which a segment is written before the interval has passed. That many entries
 /// with the largest inline objects fill a quarter of the default log, so the log need not grow for them.
@@ -35,8 +33,6 @@ struct StreamEnd {
     /// Number of shipped entries, indexed by group.
     lens: Vec<u64>,
     unbroken_from: u64,
-    /// Name of the last segment.
-    segment: String,
 }
 
 struct Shipper {
@@ -60,7 +56,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
     let mut was_leader = false;
     let mut due = clock.monotonic();
     let mut seen_request = 0;
-    let mut backoff = shipper.backup.backoff(shipper.backup.config.interval);
+    let mut backoff = Backup::backoff(shipper.backup.config.interval);
     // The last segment before a sleep of the disks is written when the sleep has begun.
     let mut job = Job::new(
         "back up metadata changes",
@@ -77,12 +73,6 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
             shipper.change_role(is_leader);
             was_leader = is_leader;
             due = clock.monotonic();
-        }
-        if shipper.backup.config.store.is_paused() {
-            shipper.backup.update(|now| now.status.log_error.clear());
-            due = clock.monotonic();
-            run.stand_by();
-            continue;
         }
         let status = shipper.backup.progress().status.clone();
         let had_failed = !status.log_error.is_empty();
@@ -127,8 +117,6 @@ impl Shipper {
                     interval_ms: old.status.interval_ms,
                     is_on_disks: old.status.is_on_disks,
                     log_error: old.status.log_error,
-                    place: old.status.place,
-                    place_since_ms: old.status.place_since_ms,
                     activity: old.status.activity,
                     done_bytes: old.status.done_bytes,
                     shipped_lens: old.status.shipped_lens,
@@ -169,14 +157,8 @@ impl Shipper {
             self.end = None;
             self.backup.update(BackupProgress::forget_files);
         }
-        if !self.backup.is_on_disks() {
-            self.check_place(&folder, is_leader).await?;
-        }
         if !is_leader {
             return Ok(());
-        }
-        if !self.backup.is_on_disks() {
-            self.check_end(&folder).await?;
         }
         if self.end.is_none() {
             self.end = self.find_end(&folder).await?;
@@ -186,7 +168,7 @@ impl Shipper {
             // The cut belongs to a new history, whose folder the next round begins.
             return Ok(());
         }
-        if is_routine && self.backup.is_on_disks() && self.lacks_only_idle_entries(&cut)? {
+        if is_routine && self.lacks_only_idle_entries(&cut)? {
             self.backup
                 .update(|progress| progress.shipped_ms = cut.time_ms);
             return Ok(());
@@ -234,21 +216,6 @@ impl Shipper {
         Ok(true)
     }
 
-    /// Forgets the end of the stream if its last segment is gone, as after the place was put back to an older copy. The
-    /// next segment would otherwise follow a gap.
-    async fn check_end(&mut self, folder: &Folder) -> Result<(), BackupError> {
-        if let Some(end) = &self.end
-            && !folder.has(&end.segment).await?
-        {
-            tracing::warn!(
-                "the newest files of the metadata's backup are gone; writing them again"
-            );
-            self.end = None;
-            self.backup.update(BackupProgress::forget_files);
-        }
-        Ok(())
-    }
-
     /// Reads the end of the stream from its last segment; `None` if there is none, or it is damaged.
     async fn find_end(&self, folder: &Folder) -> Result<Option<StreamEnd>, BackupError> {
         if let Some(disks) = self.backup.config.store.disks() {
@@ -268,14 +235,13 @@ impl Shipper {
             Err(BackupError::Damaged { .. }) => return Ok(None),
             Err(error) => return Err(error),
         };
-        if self.backup.is_on_disks() && self.has_diverged_from(&last).await? {
+        if self.has_diverged_from(&last).await? {
             self.discard_on_request(folder).await?;
             return Ok(None);
         }
         Ok(Some(StreamEnd {
             lens: lens_after(&last),
             unbroken_from: last.unbroken_from,
-            segment: name,
         }))
     }
 
@@ -302,32 +268,6 @@ impl Shipper {
             }
         }
         Ok(false)
-    }
-
-    /// Reads the marker of the place. The leader creates a missing one. If the marker has changed, the files
-    /// that this node has written may be gone, so they are looked up again.
-    async fn check_place(&mut self, folder: &Folder, is_leader: bool) -> Result<(), BackupError> {
-        let now_ms = self.node.clock().now().as_millis();
-        let id = match folder.read::<BackupPlace>(&folder.place()).await {
-            Ok((place, _)) => place.id,
-            Err(BackupError::Damaged { .. }) if is_leader => {
-                let id = random::u64() | 1;
-                folder.write(&folder.place(), &BackupPlace { id }).await?;
-                id
-            }
-            Err(BackupError::Damaged { .. }) => 0,
-            Err(error) => return Err(error),
-        };
-        self.backup.update(|progress| {
-            progress.status.place_checked_ms = now_ms;
-            if progress.status.place != id {
-                progress.status.place = id;
-                progress.status.place_since_ms = now_ms;
-                progress.forget_files();
-                self.end = None;
-            }
-        });
-        Ok(())
     }
 
     /// Ships all entries up to `cut`. Returns `false` if there is no stream, or the log no longer has the
@@ -368,7 +308,6 @@ impl Shipper {
             let len = folder.write(&name, &segment).await?;
             self.backup.count_written("log", len);
             end.lens = lens;
-            end.segment = name;
         }
         Ok(true)
     }
@@ -393,7 +332,6 @@ impl Shipper {
         self.end = Some(StreamEnd {
             lens: lens_after(&segment),
             unbroken_from: cut.sum(),
-            segment: name,
         });
         Ok(())
     }

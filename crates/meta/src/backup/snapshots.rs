@@ -4,7 +4,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_catalog::next_clock;
 use cairn_rpc::bytes::from_u128;
 use cairn_runtime::jobs::{DiskNeed, Job, NoGroups};
 use cairn_types::id::{GroupId, NodeId};
@@ -30,7 +29,7 @@ const LOOK_UP_INTERVAL: Duration = Duration::from_mins(1);
 /// transfer all metadata.
 const RETRY_INTERVAL: Duration = Duration::from_hours(1);
 
-/// A backup on the disks gets a new snapshot when it is larger than this many bytes plus `GROWTH_FACTOR` times the
+/// The backup gets a new snapshot when it is larger than this many bytes plus `GROWTH_FACTOR` times the
 /// tables. Only overwritten and deleted rows bring it there, so a store that merely grows is not copied again.
 const GROWTH_BYTES: u64 = 64 * 1024 * 1024;
 const GROWTH_FACTOR: u64 = 4;
@@ -51,7 +50,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
     let mut seen_stream = None;
     let mut due = Duration::ZERO;
     let mut is_retry_costly = false;
-    let mut backoff = backup.backoff(RETRY_INTERVAL);
+    let mut backoff = Backup::backoff(RETRY_INTERVAL);
     let mut snapshotter = Snapshotter {
         node,
         backup: Arc::clone(&backup),
@@ -73,7 +72,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
                 .unbroken_from
                 .map(|cut| (progress.stream_number, cut));
             let is_requested = progress.status.requested_ms > progress.status.served_ms;
-            if stream.is_none() || config.store.is_paused() {
+            if stream.is_none() {
                 run.stand_by();
                 continue;
             }
@@ -97,7 +96,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         let node = Arc::clone(&snapshotter.node);
         let result = tokio::select! {
             result = run.perform(snapshotter.round(is_snapshot_requested, is_requested)) => Some(result),
-            () = until_folder_changes(&backup, &node, status.place) => None,
+            () = until_history_changes(&backup, &node) => None,
         };
         // The present writer repeats what is missing, and reports the result.
         let Some(result) = result.filter(|_| backup.is_writer()) else {
@@ -134,12 +133,11 @@ fn finish_round(backup: &Backup, status: &BackupStatus, result: &Result<(), Back
     });
 }
 
-/// Waits until the marker of the place is no longer `place`, so that the files written so far may be gone,
-/// or until a new history begins.
-async fn until_folder_changes(backup: &Backup, node: &Node, place: u64) {
+/// Waits until a new history begins.
+async fn until_history_changes(backup: &Backup, node: &Node) {
     let history_ms = || backup.folder(node).ok().map(|folder| folder.history_ms());
     let first_ms = history_ms();
-    while history_ms() == first_ms && backup.progress().status.place == place {
+    while history_ms() == first_ms {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
@@ -171,15 +169,15 @@ impl Snapshotter {
         self.publish(&snapshot);
         let mut earlier = folder.snapshots().await?.into_iter().map(|(_, name)| name);
         let previous = earlier.rfind(|earlier| *earlier < name);
-        // The first snapshot on the disks replaces none, and a trial would slow down the start of each new server.
-        let may_skip_trial = self.backup.is_on_disks() && previous.is_none();
+        // The first snapshot replaces none, and a trial would slow down the start of each new server.
+        let may_skip_trial = previous.is_none();
         if must_verify || (snapshot.verified_ms == 0 && !may_skip_trial) {
             let verified = self.verify(&folder, &name).await;
             match (&verified, previous) {
                 (Err(BackupError::Damaged { .. }), _) => self.reject(&name),
                 // Snapshots must not fill the disks, so two unverified ones have to be enough.
-                (Err(BackupError::NoRoom), Some(previous)) if self.backup.is_on_disks() => {
-                    self.expire(&folder, &previous).await?;
+                (Err(BackupError::NoRoom), Some(previous)) => {
+                    retention::expire(&folder, &previous).await?;
                 }
                 _ => {}
             }
@@ -189,12 +187,12 @@ impl Snapshotter {
             self.publish(&snapshot);
             tracing::info!(snapshot = name, "verified the backup of the metadata");
         }
-        if self.backup.is_on_disks() && snapshot.verified_ms > 0 {
+        if snapshot.verified_ms > 0 {
             for other in folder.others().await? {
                 other.clear().await?;
             }
         }
-        self.expire(&folder, &name).await
+        retention::expire(&folder, &name).await
     }
 
     fn reject(&mut self, snapshot: &str) {
@@ -252,7 +250,7 @@ impl Snapshotter {
             Err(BackupError::Damaged { .. }) if !is_under_test => return Ok(None),
             Err(error) => return Err(error),
         };
-        if self.backup.is_on_disks() && !folder.is_complete(&name, &snapshot, shipped).await? {
+        if !folder.is_complete(&name, &snapshot, shipped).await? {
             self.withdraw();
             return Ok(None);
         }
@@ -393,30 +391,5 @@ impl Snapshotter {
         let resources = self.node.space().resources().for_one_of(4);
         let replay = Replay::run(folder, snapshot, scratch.path(), resources, &after_file).await?;
         replay.loss.map_or(Ok(()), Err)
-    }
-
-    /// Deletes old files. The disks keep no snapshot before `verified`, whatever its age.
-    async fn expire(&self, folder: &Folder, verified: &str) -> Result<(), BackupError> {
-        let horizon_ms = if self.backup.is_on_disks() {
-            u64::MAX
-        } else {
-            let now_ms = self.certain_time_ms();
-            now_ms.saturating_sub(millis(self.backup.config.policy.borrow().retention))
-        };
-        retention::expire(folder, verified, horizon_ms).await
-    }
-
-    /// Returns the time that has come by the system clock and by the guarded clocks of all groups.
-    fn certain_time_ms(&self) -> u64 {
-        let now = self.node.clock().now();
-        // A metadata format without uptimes has no guarded clock.
-        let Some(uptime) = self.node.uptime() else {
-            return now.as_millis();
-        };
-        let clocks = self.node.groups().into_iter().map(|group| {
-            let next = next_clock(&group.tables().freeze(), group.id(), now, uptime);
-            next.map_or(0, |next| next.time.as_millis())
-        });
-        clocks.fold(now.as_millis(), u64::min)
     }
 }

@@ -54,7 +54,7 @@ pub(super) async fn run(backup: Arc<Backup>) {
         NoGroups,
         DiskNeed::KeptAwake,
     )
-    .with_backoff(backup.backoff(RETRY_INTERVAL));
+    .with_backoff(Backup::backoff(RETRY_INTERVAL));
     loop {
         let mut run = job.due().await;
         let (has_stream, is_awaited) = {

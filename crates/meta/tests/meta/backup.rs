@@ -8,10 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_meta::{BackupConfig, BackupPolicy, BackupStore, MetaConfig, Restore, RestoreTarget};
+use cairn_meta::{BackupConfig, BackupStore, MetaConfig};
 use cairn_rpc::proto::meta::{BackupStatus, StatusRequest, TransferLeaderRequest};
 use cairn_runtime::Mutex;
-use cairn_types::time::Timestamp;
 use futures::future::join_all;
 use tokio::sync::RwLock;
 
@@ -85,16 +84,12 @@ pub(crate) async fn start_node(
     net: &Net,
     place: Option<Arc<Place>>,
 ) -> Running {
-    let policy = BackupPolicy {
-        retention: Duration::from_hours(1),
-        exports_times: true,
-    };
     let backup = place.map(|store| BackupConfig {
         store,
         interval: Duration::from_millis(100),
         snapshot_interval: Duration::from_hours(1),
         max_held_bytes: 0,
-        policy: tokio::sync::watch::channel(policy).1,
+        exports_times: tokio::sync::watch::channel(true).1,
     });
     let config = MetaConfig {
         backup,
@@ -180,14 +175,14 @@ async fn neither_an_election_nor_an_outage_longer_than_the_log_restarts_the_back
     let await_rounds = async |writer, ms| {
         let goal = view(writer).await.now_ms + ms;
         eventually("the writer has made rounds", async || {
-            view(writer).await.place_checked_ms > goal
+            view(writer).await.now_ms > goal
         })
         .await;
     };
     await_rounds(writer, 500).await;
     drop(gate);
-    eventually("it is verified", async || {
-        view(writer).await.verified_ms > 0
+    eventually("it has a snapshot", async || {
+        view(writer).await.restorable_ms > 0
     })
     .await;
     assert_eq!(place.snapshots().await, first);
@@ -214,7 +209,10 @@ async fn backup_with_a_gap_covers_nothing_until_it_has_a_new_snapshot() {
     let node = start_cluster(dir.path(), &[1], &net, &place)
         .await
         .remove(0);
-    eventually("it is verified", async || view(&node).await.verified_ms > 0).await;
+    eventually("it has a snapshot", async || {
+        view(&node).await.restorable_ms > 0
+    })
+    .await;
     node.stop().await;
     let node = start_node(dir.path(), 1, &net, None).await;
     fill_log(&net, &[1]).await;
@@ -236,46 +234,4 @@ async fn backup_with_a_gap_covers_nothing_until_it_has_a_new_snapshot() {
     assert_eq!(coverage().await, (false, 0));
     drop(gate);
     eventually("it is current", async || coverage().await == (true, 2)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn place_that_was_put_back_to_an_older_copy_gets_the_lost_changes_again() {
-    let dir = tempfile::tempdir().unwrap();
-    let net = Net::default();
-    let place = Arc::new(Place::default());
-    let node = start_cluster(dir.path(), &[1], &net, &place)
-        .await
-        .remove(0);
-    let await_current = async || {
-        let now_ms = view(&node).await.now_ms;
-        eventually("it is current", async || {
-            view(&node).await.restorable_ms > now_ms
-        })
-        .await;
-    };
-    eventually("it is verified", async || view(&node).await.verified_ms > 0).await;
-    let old = place.files.lock().clone();
-    RetryingClient::new(&net, &[1])
-        .put("later", "content")
-        .await;
-    await_current().await;
-
-    *place.files.lock() = old;
-    await_current().await;
-    let target = RestoreTarget {
-        dir: dir.path().join("restored"),
-        name: "restored".to_owned(),
-        address: String::new(),
-        root_user: |_| String::new(),
-        now: Timestamp::default(),
-    };
-    std::fs::create_dir(&target.dir).unwrap();
-    let restore = Restore::from_backup(&place.copy(), None, &target)
-        .await
-        .unwrap();
-    let data = usize::from(DATA);
-    assert_eq!(
-        restore.report().last_indexes[data],
-        node.meta.status().unwrap()[data].applied_index
-    );
 }

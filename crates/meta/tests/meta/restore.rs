@@ -29,7 +29,10 @@ async fn start(dir: &Path, net: &Net) -> (Running, Arc<Place>) {
     RetryingClient::new(net, &[1]).open_bucket().await;
     node.meta.keep_members();
     node.meta.keep_backup();
-    eventually("it is verified", async || view(&node).await.verified_ms > 0).await;
+    eventually("it has a snapshot", async || {
+        view(&node).await.restorable_ms > 0
+    })
+    .await;
     (node, place)
 }
 

@@ -232,7 +232,7 @@ fn meta_config(config: &Config, dial: Dial) -> MetaConfig {
     meta_config.snapshot_entries = config.meta.snapshot_entries;
     meta_config.resources = meta_resources(config, cairn_runtime::process::memory_bytes() / 4, 1);
     meta_config.log_bytes = config.meta.log_bytes;
-    meta_config.inline_percent = config.inline_percent_in_cluster();
+    meta_config.inline_percent = config.meta.inline_percent;
     meta_config.set_election_timeout(Duration::from_millis(config.meta.election_timeout_ms));
     meta_config.scrub_period = config.meta.scrub_period.get();
     meta_config.dial = dial;

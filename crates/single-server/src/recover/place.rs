@@ -31,7 +31,7 @@ impl Place {
         let destination = match &arguments.from {
             Some(from) if from.contains("://") => from.clone(),
             Some(from) => std::path::absolute(from)?.display().to_string(),
-            None => server.config.backup.place().to_owned(),
+            None => server.config.backup.destination.clone(),
         };
         Ok(Self {
             destination: Some(destination).filter(|text| !text.is_empty()),
@@ -73,7 +73,7 @@ impl Place {
         let mut config = server.config.clone();
         let section = &mut config.backup;
         if let Some(destination) = &self.destination {
-            section.set_place(destination.clone());
+            section.destination.clone_from(destination);
         }
         for (setting, value) in [
             (&mut section.endpoint, &self.endpoint),
@@ -108,7 +108,7 @@ impl Place {
         ];
         let lacking = options.into_iter().filter(|(_, is_lacking)| *is_lacking);
         let lacking: Vec<_> = lacking.map(|(option, _)| option).collect();
-        if lacking.is_empty() || section.place().starts_with('/') {
+        if lacking.is_empty() || section.destination.starts_with('/') {
             format!("{error:#}")
         } else {
             format!("{error:#} (a bucket needs {})", lacking.join(" and "))

@@ -52,7 +52,7 @@ impl Opener {
             config: config.clone(),
             frontiers: Frontiers::default(),
             context: context.clone(),
-            full_backup: BackupService::new(config.backup.place()),
+            full_backup: BackupService::new(&config.backup.destination),
             alerts: Arc::default(),
             settings: SettingsService::new(config),
             backup,

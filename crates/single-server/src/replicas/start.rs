@@ -43,10 +43,8 @@ impl Replicas {
         let cluster = directories
             .cluster
             .unwrap_or_else(|| ClusterId::new(random::u128()));
-        // On a single server, `backup.url` too names the place for the backup of everything.
         let backup = Arc::new(backup::of_metadata(
             &config.backup,
-            None,
             directories.memory.is_none(),
         ));
         let opener = Arc::new(Opener::new(config, backup.config(), context, tasks));

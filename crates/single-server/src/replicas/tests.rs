@@ -120,7 +120,6 @@ async fn no_empty_cluster_is_created_over_used_disks() {
     let replicas = Replicas {
         backup: Arc::new(cairn_startup::settings::backup::of_metadata(
             &Config::default().backup,
-            None,
             false,
         )),
         cluster: ClusterId::new(7),

@@ -51,9 +51,8 @@ impl Plan {
     ) -> Result<(Self, Option<MemoryDirectory>)> {
         let unused = config.check_one_server()?;
         anyhow::ensure!(
-            config.backup.place().is_empty() || !config.dev.in_memory,
-            "a store in memory has no backup: remove {} or dev.in_memory",
-            config.backup.setting()
+            config.backup.destination.is_empty() || !config.dev.in_memory,
+            "a store in memory has no backup: remove backup.destination or dev.in_memory"
         );
         let hand_over = arguments.hand_over.as_deref().map(canonical);
         expand_directories(&mut config, hand_over.as_deref())?;

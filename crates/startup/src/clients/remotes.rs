@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use cairn_alerts::Channels;
-use cairn_backup::histories::{BackupContents, PlaceSettings, SharedPlaces};
+use cairn_backup::histories::{PlaceSettings, SharedPlaces};
 use cairn_config::store_wide::Area;
 use cairn_config::{Config, RemoteBucket, Role};
 use cairn_keys::VaultConfig;
@@ -72,7 +72,7 @@ impl Places {
             self.settings.tiers = tier_locations(&config)?;
             self.tiers = tiers(&config)?;
         }
-        self.shared = self.shared.successor(self.settings.clone());
+        self.shared = SharedPlaces::new(self.settings.clone());
         Ok(self)
     }
 }
@@ -83,7 +83,7 @@ impl Remotes {
     /// # Errors
     /// When a setting is invalid, or a file with a key or a certificate cannot be read.
     pub fn all(config: &Config) -> Result<Self> {
-        let mut places = place_settings(config, BackupContents::Everything)?;
+        let mut places = place_settings(config)?;
         places.backup.take_if(|_| config.dev.in_memory);
         Ok(Self {
             places: Live::new(Places::new(config, places)?),
@@ -106,15 +106,10 @@ impl Remotes {
         for target in common.targets.list() {
             tracing::info!(arn = target.arn(), "read the settings of a target");
         }
-        let contents = if config.backup.url.is_empty() {
-            BackupContents::Everything
-        } else {
-            BackupContents::Metadata
-        };
         Ok(match role {
             Role::Meta => Self {
                 vault: vault(config)?,
-                places: Live::new(Places::new(config, place_settings(config, contents)?)?),
+                places: Live::new(Places::new(config, place_settings(config)?)?),
                 alerts: Live::new(alerts(config)?),
                 ..common
             },

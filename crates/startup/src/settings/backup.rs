@@ -1,14 +1,12 @@
 //! Turns the settings of backups and cold tiers into the values that `cairn-backup` takes.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use anyhow::Result;
-use cairn_backup::histories::{BackupContents, PlaceSettings, server_name};
+use cairn_backup::histories::{PlaceSettings, server_name};
 use cairn_backup::metadata::{MetadataBackup, MetadataSettings};
 use cairn_backup::places::Location;
 use cairn_config::{BackupLocation, BackupSection, Config, RemoteBucket};
-use cairn_meta::{BackupPolicy, BackupStore};
 
 use crate::clients::remotes;
 
@@ -24,36 +22,19 @@ pub fn location(section: &BackupSection) -> Result<Option<Location>> {
     })
 }
 
-/// Creates the backup of the metadata. Without `elsewhere`, the disks are its place if `can_use_disks`, which needs a
-/// master key.
-pub fn of_metadata(
-    section: &BackupSection,
-    elsewhere: Option<Arc<dyn BackupStore>>,
-    can_use_disks: bool,
-) -> MetadataBackup {
+/// Creates the backup of the metadata. It is off without `can_use_disks`, which needs a master key.
+pub fn of_metadata(section: &BackupSection, can_use_disks: bool) -> MetadataBackup {
     MetadataBackup::new(MetadataSettings {
-        elsewhere,
-        may_use_disks: section.on_disks && can_use_disks,
+        is_on: section.on_disks && can_use_disks,
         interval: section.interval.get(),
         snapshot_interval: section.snapshot_interval.get(),
-        policy: metadata_policy(section),
+        exports_times: section.destination.is_empty(),
         max_held_bytes: section.max_held_bytes,
     })
 }
 
-/// Returns the part of the metadata's backup that follows the store's settings.
-pub(crate) fn metadata_policy(section: &BackupSection) -> BackupPolicy {
-    BackupPolicy {
-        retention: section.retention.get(),
-        exports_times: section.destination.is_empty(),
-    }
-}
-
 /// Returns the places that a process shares with copies of its store. Reads the files of keys. Blocks.
-pub(crate) fn place_settings(
-    config: &Config,
-    backup_contents: BackupContents,
-) -> Result<PlaceSettings> {
+pub(crate) fn place_settings(config: &Config) -> Result<PlaceSettings> {
     let first = config.data_directories().first();
     let first = first.and_then(|path| std::path::absolute(path).ok());
     let state_directory = config.state_directory();
@@ -61,7 +42,6 @@ pub(crate) fn place_settings(
         server_name: server_name(first.as_deref()),
         state_directory: state_directory.filter(|_| config.mode().marks_state_directory()),
         backup: location(&config.backup)?,
-        backup_contents,
         tiers: tier_locations(config)?,
     })
 }

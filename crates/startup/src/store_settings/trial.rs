@@ -40,7 +40,9 @@ impl ProcessParts {
     async fn try_backup(&self, trial: Trial) -> Result<Vec<String>> {
         let Trial { config, names, .. } = trial;
         // The retention must stay changeable while the place is full or away.
-        if config.backup.place().is_empty() || !names.iter().any(|name| is_of_backup_place(name)) {
+        if config.backup.destination.is_empty()
+            || !names.iter().any(|name| is_of_backup_place(name))
+        {
             return Ok(Vec::new());
         }
         ensure!(!config.dev.in_memory, "a store in memory has no backup");

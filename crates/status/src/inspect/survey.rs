@@ -197,9 +197,8 @@ impl Inspector {
             findings.extend(backup::views::check(report));
         } else if !self.is_in_memory {
             findings.extend(backup::metadata::check_exists(report));
-            findings.extend(backup::metadata::check_small_objects(report));
         }
-        findings.extend(of_metadata.into_status_findings());
+        findings.extend(of_metadata.findings);
         findings
     }
 

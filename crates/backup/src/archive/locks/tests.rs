@@ -13,7 +13,7 @@ use cairn_types::time::Timestamp;
 use super::locker::DAY_MS;
 use crate::archive::point::{KeptPeriods, Point, point_name};
 use crate::archive::tests::draft;
-use crate::archive::{Archive, Inventory, KnownSizes, LockUsage};
+use crate::archive::{Archive, Inventory, KnownSizes};
 use crate::places::s3_server::{S3Server, Version};
 use crate::points::Histories;
 use crate::retention::Retention;
@@ -36,17 +36,6 @@ impl Setup {
             server,
             keys,
         }
-    }
-
-    /// Begins a process that has the place in `backup.url`, and writes the history that began at `history_ms`.
-    fn start_with_url(&mut self, history_ms: u64) {
-        let archive = Archive::new(
-            self.server.open(),
-            &self.keys,
-            ClusterId::new(1),
-            history_ms,
-        );
-        self.archive = archive.with_lock_usage(LockUsage::IfBegun(Arc::default()));
     }
 
     fn set_default_in_governance_mode(&self, days: u64) {
@@ -308,49 +297,6 @@ async fn default_in_governance_mode_within_the_retention_gives_way_to_compliance
     setup.set_default_in_governance_mode(RETENTION_DAYS);
     assert_eq!(setup.back_up(100, None).await.lock.obstacle, None);
     assert_eq!(setup.compliance_days(""), [110, 117, 117]);
-}
-
-#[tokio::test]
-async fn url_begins_no_locks_and_expires_points_by_delete_markers() {
-    for default_days in [0, 90] {
-        let mut setup = Setup::new();
-        setup.set_default_in_governance_mode(default_days);
-        for day in [100, 120, 121, 140, 141] {
-            setup.start_with_url(0);
-            assert_eq!(setup.back_up(day, None).await.lock, super::Lock::default());
-        }
-        assert_eq!(setup.days().await, [140, 141]);
-        assert!(setup.compliance_days("").is_empty());
-        let is_content = |version: &&Version| version.content.is_some();
-        for folder in ["/points/", "/packs/"] {
-            assert_eq!(setup.days_of(folder, is_content).len(), 5);
-            assert_eq!(setup.lock_days(folder).len(), 5 + 3);
-        }
-    }
-}
-
-#[tokio::test]
-async fn url_goes_on_locking_where_the_store_has_locked() {
-    let mut setup = Setup::new();
-    let first = setup.back_up(100, None).await;
-    setup.attack().await;
-    setup.start_with_url(0);
-    let second = setup.back_up(101, Some(&first)).await;
-    assert_eq!(second.lock.until_ms, Some(111 * DAY_MS));
-    assert_eq!(setup.days().await, [100, 101]);
-
-    // A key that has lost a permission is reported, also after a restart.
-    setup.server.0.lock().denied = ["ListBucketVersions"].into();
-    setup.start_with_url(0);
-    assert!(setup.back_up(102, None).await.lock.obstacle.is_some());
-    setup.server.0.lock().denied.clear();
-    setup.back_up(130, None).await;
-    setup.back_up(131, None).await;
-    assert_eq!(setup.lock_days("/points/"), [140, 141]);
-
-    setup.start_with_url(132 * DAY_MS);
-    let restored = setup.back_up(132, None).await;
-    assert_eq!(restored.lock.until_ms, Some(142 * DAY_MS));
 }
 
 #[tokio::test]

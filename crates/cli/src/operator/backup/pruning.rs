@@ -1,7 +1,6 @@
-//! `cairn admin backup forget` and `prune`, and the deletion that makes room for `backup now --wait`.
+//! `cairn admin backup forget` and `prune`.
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use cairn_admin::backup::STATUS_PATH;
@@ -13,11 +12,11 @@ use cairn_status::inspect::backup::metadata::Backup;
 use clap::Args;
 use serde::Serialize;
 
+use crate::operator::Cli;
 use crate::operator::consent::Consent;
 use crate::operator::progress::{Progress, Unit};
 use crate::operator::steps::Driver;
 use crate::operator::wait::request;
-use crate::operator::{Cli, report_line};
 use crate::text::Table;
 
 /// Arguments of `cairn admin backup forget`.
@@ -71,27 +70,6 @@ pub(super) fn prune(cli: &Cli, arguments: &PruneArguments) -> Result<ExitCode> {
         ..PruneRequest::default()
     };
     run(cli, &wanted, arguments.consent)
-}
-
-/// Deletes as many points beyond the present retention as the failed backup needs, with the operator's consent.
-/// Returns whether there were any.
-pub(super) fn make_room(cli: &Cli, consent: Consent, timeout: Option<Duration>) -> Result<bool> {
-    let wanted = PruneRequest {
-        makes_room: true,
-        ..PruneRequest::default()
-    };
-    let report = preview(cli, &wanted)?;
-    if report.review.points.is_empty() {
-        return Ok(false);
-    }
-    report_line(
-        "the place is full, and the backup needs the space of points that the present retention would not keep:",
-    );
-    report.text().lines().for_each(report_line);
-    consent.require("")?;
-    delete(cli, &report, timeout)?;
-    report_line("deleted these points; backing up again");
-    Ok(true)
 }
 
 fn forget_place(cli: &Cli, location: &str, arguments: &ForgetArguments) -> Result<ExitCode> {
@@ -148,7 +126,7 @@ fn run(cli: &Cli, wanted: &PruneRequest, consent: Consent) -> Result<ExitCode> {
         if !review.points.is_empty() || (wanted.shortens && review.longer_kept_points > 0) {
             consent.require(&report.text())?;
         }
-        delete(cli, &report, None)?;
+        delete(cli, &report)?;
         report.is_deleted = true;
     }
     cli.print(&report, || report.text())?;
@@ -164,7 +142,7 @@ fn preview(cli: &Cli, wanted: &PruneRequest) -> Result<Report> {
 }
 
 /// Orders the deletion that a report describes, and waits for its end.
-fn delete(cli: &Cli, report: &Report, timeout: Option<Duration>) -> Result<()> {
+fn delete(cli: &Cli, report: &Report) -> Result<()> {
     let review = &report.review;
     let order = PruneOrder {
         points: review.points.iter().map(|point| point.number).collect(),
@@ -181,15 +159,10 @@ fn delete(cli: &Cli, report: &Report, timeout: Option<Duration>) -> Result<()> {
         is_pending.then(|| Progress::left(0, Unit::Bytes, note))
     };
     let driver = Driver {
-        timeout,
         shows_first_step: false,
         ..Driver::new("prune")
     };
     let waited = driver.run(async || Ok(cli.api.get(STATUS_PATH).await?), progress)?;
-    ensure!(
-        !waited.is_timed_out,
-        "the deletion has not finished in time, and goes on"
-    );
     match waited.last.pruning_error {
         Some(error) => bail!("the deletion has not finished: {error}"),
         None => Ok(()),

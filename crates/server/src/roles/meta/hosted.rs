@@ -36,9 +36,7 @@ impl HostedServices {
         let has_master_key = process.secrets.ring().is_some();
         check_node(config, has_master_key)?;
         let full_backup = BackupService::new(&config.backup.destination);
-        let place = process.remotes.places().backup();
-        let elsewhere = place.filter(|_| !full_backup.has_destination());
-        let metadata_backup = backup::of_metadata(&config.backup, elsewhere, has_master_key);
+        let metadata_backup = backup::of_metadata(&config.backup, has_master_key);
         Ok(Self {
             metadata_backup: Arc::new(metadata_backup),
             full_backup,

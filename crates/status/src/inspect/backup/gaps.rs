@@ -5,7 +5,6 @@ use cairn_admin_api::units::{counted, listed};
 use cairn_census::tiers::{TierCounts, TierState};
 use cairn_cluster_client::topology::Layout;
 
-use super::metadata::check_small_objects;
 use crate::inspect::metadata::report::MetadataReport;
 
 /// Returns the gaps, the largest first; none if no metadata node responds. Of the cold tiers, it has only those that
@@ -56,29 +55,13 @@ fn of_tiers(layout: &Layout, state: &TierState) -> Option<BackupGap> {
 }
 
 fn without_destination(metadata: &MetadataReport) -> BackupGap {
-    let mut views = metadata
-        .nodes()
-        .iter()
-        .filter_map(|node| node.backup.as_ref());
-    let (kind, lack) = match views.next() {
-        None => (
-            BackupGapKind::Metadata,
-            "all objects, buckets and users: set backup.destination",
-        ),
-        Some(view) if view.is_on_disks => (
-            BackupGapKind::Objects,
-            "all objects except small ones inside the metadata, and everything if the disks are lost: set backup.destination",
-        ),
-        Some(_) if check_small_objects(metadata).is_some() => (
-            BackupGapKind::Objects,
-            "all objects, also new small ones: rename backup.url to backup.destination",
-        ),
-        Some(_) => (
-            BackupGapKind::Objects,
-            "all objects except small ones inside the metadata: rename backup.url to backup.destination",
-        ),
-    };
-    gap(kind, Vec::new(), lack)
+    if metadata.nodes().iter().any(|node| node.backup.is_some()) {
+        let lack = "all objects except small ones inside the metadata, and everything if the disks are lost: set backup.destination";
+        gap(BackupGapKind::Objects, Vec::new(), lack)
+    } else {
+        let lack = "all objects, buckets and users: set backup.destination";
+        gap(BackupGapKind::Metadata, Vec::new(), lack)
+    }
 }
 
 fn of_everything(layout: &Layout, full: &FullBackup) -> Vec<BackupGap> {

@@ -82,9 +82,7 @@ fn check_inherited(history: &History) -> impl Iterator<Item = Finding> {
 /// Returns the problem of a quiet store that has taken a client's write, if it holds back a backup or deliveries. A
 /// backup is due at once, because a new history has none.
 pub(crate) fn check_use(status: &ClusterStatus) -> Option<Finding> {
-    let of_everything = status.full_backup.as_ref().map(|backup| &backup.location);
-    let of_metadata = status.backup.as_ref().filter(|backup| !backup.is_on_disks);
-    let place = of_everything.or(of_metadata.map(|backup| &backup.location));
+    let place = status.full_backup.as_ref().map(|backup| &backup.location);
     let mut held = Vec::from_iter(place.map(|place| format!("the backup to {place}")));
     if let Some(pending @ 1..) = status.feeds.map(|feeds| feeds.pending_changes) {
         let changes = counted(pending, "change");
@@ -143,29 +141,23 @@ fn reason(history: &History) -> String {
 
 #[cfg(test)]
 mod tests {
-    use cairn_admin_api::status::{BackupSummary, FeedsSummary, FullBackup, example};
+    use cairn_admin_api::status::{FeedsSummary, FullBackup, example};
     use cairn_census::history::PlaceRecord;
 
     use super::*;
 
     #[test]
     fn use_of_a_quiet_store_is_a_problem_only_if_something_is_held_back() {
-        for (has_destination, is_on_disks, pending_changes, held) in [
-            (false, true, 0, None),
-            (true, true, 0, Some("holds back the backup to /all:")),
-            (false, false, 0, Some("holds back the backup to /metadata:")),
-            (false, true, 2, Some("holds back 2 changes for replication")),
-            (true, true, 1, Some("/all and 1 change for replication")),
+        for (has_destination, pending_changes, held) in [
+            (false, 0, None),
+            (true, 0, Some("holds back the backup to /all:")),
+            (false, 2, Some("holds back 2 changes for replication")),
+            (true, 1, Some("/all and 1 change for replication")),
         ] {
             let status = ClusterStatus {
                 full_backup: has_destination.then(|| FullBackup {
                     location: "/all".to_owned(),
                     ..FullBackup::default()
-                }),
-                backup: Some(BackupSummary {
-                    location: "/metadata".to_owned(),
-                    age_ms: None,
-                    is_on_disks,
                 }),
                 feeds: Some(FeedsSummary {
                     pending_changes,

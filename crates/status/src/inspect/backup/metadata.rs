@@ -4,7 +4,7 @@ use cairn_admin_api::json;
 use cairn_admin_api::status::{
     BackupActivity, BackupGap, BackupSpace, BackupSummary, Finding, FindingKind, ReadBack,
 };
-use cairn_admin_api::units::{Size, span};
+use cairn_admin_api::units::Size;
 use cairn_census::backup_places::KnownPlace;
 use cairn_cluster_client::meta::MetaBackup;
 use cairn_types::word::Extensible;
@@ -12,14 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::inspect::metadata::report::{MetaNodeReport, MetadataReport};
 
-/// The backup is stale when it lags by this many milliseconds more than three intervals.
-const STALE_GRACE_MS: u64 = 60_000;
-
 /// Time in milliseconds for which a backup on the disks may be late without a warning, as while a cluster starts.
 const DISKS_GRACE_MS: u64 = 30_000;
-
-/// Time in milliseconds after which all nodes must find a new marker. Their clocks may differ by 5 s.
-const MARKER_GRACE_MS: u64 = 6_000;
 
 /// Explanation for a cluster without a backup.
 pub const NO_BACKUP: &str = "the metadata has no backup: provide the master key and leave backup.on_disks on, or set backup.destination";
@@ -79,7 +73,7 @@ pub struct Backup {
     /// not locked.
     #[serde(default)]
     pub locked_until_ms: Option<u64>,
-    /// Age in milliseconds at which a point or a snapshot is deleted; `None` if the writer has not reported it.
+    /// Age in milliseconds at which a point is deleted; `None` if the writer has not reported it.
     #[serde(default)]
     pub retention_ms: Option<u64>,
     /// Description of the points that stay for longer, such as `14 daily, 12 monthly`.
@@ -161,7 +155,6 @@ impl Backup {
             snapshot_ms: time(view.snapshot_ms),
             snapshot_bytes: view.snapshot_bytes,
             verified_ms: time(view.verified_ms),
-            retention_ms: view.retention_ms,
             activity: text(&view.activity).map(|word| Extensible::from_word(&word)),
             activity_bytes: view.done_bytes,
             requested_ms: time(view.requested_ms),
@@ -191,20 +184,6 @@ impl Backup {
     pub(crate) fn ignore_weak_files(&mut self) {
         let ignored = weak_files_warning();
         self.findings.retain(|finding| *finding != ignored);
-    }
-
-    /// Returns the findings for the status of the cluster.
-    pub(crate) fn into_status_findings(mut self) -> Vec<Finding> {
-        let mut findings = self.findings.iter();
-        let is_stale = findings.any(|finding| finding.kind == FindingKind::BackupStale);
-        if self.location.is_some() && !self.is_on_disks && self.restorable_ms.is_none() && !is_stale
-        {
-            let message =
-                "no backup of the metadata is known to be current: see `cairn admin backup`";
-            self.findings
-                .push(FindingKind::BackupMissing.about_store(message));
-        }
-        self.findings
     }
 
     /// Whether the backup can restore the metadata, and only its lock, retention, space or older points draw warnings.
@@ -242,52 +221,15 @@ fn findings(metadata: &MetadataReport, writer: &MetaBackup) -> Vec<Finding> {
         0 => writer.writing_since_ms,
         restorable_ms => restorable_ms,
     });
-    if writer.is_on_disks {
-        findings.extend(check_disks(writer, lag_ms));
-    } else if lag_ms > STALE_GRACE_MS + 3 * writer.interval_ms {
-        let message = format!(
-            "the backup of the metadata lacks the changes of at least the last {}: see `cairn admin backup`",
-            span(lag_ms)
-        );
-        findings.push(FindingKind::BackupStale.about_store(message));
-    }
-    for node in metadata.nodes() {
-        let Some(view) = &node.backup else {
-            continue;
-        };
-        let name = node.name();
-        if writer.is_on_disks && view.is_on_disks {
-            continue;
-        }
-        let is_elsewhere = writer.place != 0
-            && view.place != writer.place
-            && view.place_checked_ms > writer.place_since_ms + MARKER_GRACE_MS;
-        let mut errors = [&view.log_error, &view.snapshot_error].into_iter();
-        let message = match errors.find(|error| !error.is_empty()) {
-            Some(error) if node.row.is_none() => {
-                format!("the backup of the metadata fails: {error}")
-            }
-            Some(error) => format!("the backup of the metadata fails on {name}: {error}"),
-            None if view.is_on_disks != writer.is_on_disks => {
-                "only some metadata nodes have backup.url: give all of them the same".to_owned()
-            }
-            None if is_elsewhere => format!(
-                "{} is another place on {name} than on the node that writes the backup: share the directory \
-                 between all metadata nodes, or use an S3 bucket",
-                view.location
-            ),
-            None => continue,
-        };
-        findings.push(FindingKind::BackupFailing.about(name, message));
-    }
+    findings.extend(check_disks(writer, lag_ms));
     if writer.held_bytes > 0 && (writer.restorable_ms == 0 || !findings.is_empty()) {
         findings.push(holding(writer));
     }
     findings
 }
 
-/// Checks a backup on the disks. It causes only warnings, because it begins by itself during an upgrade, whose steps
-/// wait for a cluster without problems.
+/// Checks a backup on the disks. It causes only warnings, because the steps of an upgrade wait for a cluster without
+/// problems.
 fn check_disks(writer: &MetaBackup, lag_ms: u64) -> Option<Finding> {
     let mut errors = [&writer.log_error, &writer.snapshot_error].into_iter();
     let error = errors.find(|error| !error.is_empty());
@@ -326,23 +268,6 @@ pub(crate) fn check_exists(metadata: &MetadataReport) -> Option<Finding> {
     let has_none = nodes.iter().any(|node| node.replicas.is_ok())
         && nodes.iter().all(|node| node.backup.is_none());
     has_none.then(|| FindingKind::BackupMissing.about_store(NO_BACKUP))
-}
-
-/// Returns a warning if `backup.url` has a cluster's only backup, and that no longer gets the small objects.
-pub(crate) fn check_small_objects(metadata: &MetadataReport) -> Option<Finding> {
-    let mut views = metadata
-        .nodes()
-        .iter()
-        .filter_map(|node| node.backup.as_ref());
-    let place = &views.find(|view| !view.is_on_disks)?.location;
-    let mut disks = metadata.disks().into_iter();
-    let crowded = disks.find(|disk| disk.rows.is_some_and(|rows| rows.is_crowded))?;
-    let message = format!(
-        "the backup at {place} lacks new small objects, because the metadata of {} has passed meta.inline_percent",
-        crowded.node
-    );
-    let cure = "rename backup.url to backup.destination on all metadata nodes, or remove meta.inline_percent";
-    Some(FindingKind::NoBackup.about_store(message).cure(cure))
 }
 
 fn holding(writer: &MetaBackup) -> Finding {
@@ -396,19 +321,5 @@ mod tests {
         assert_eq!(kind(90_000, 60_000, 0), None);
         assert_eq!(kind(90_000, 60_000, 1), Some(FindingKind::BackupFailing));
         assert_eq!(kind(90_000, 45_000, 0), Some(FindingKind::BackupMissing));
-    }
-
-    #[test]
-    fn configured_backup_causes_a_warning_until_it_can_be_restored() {
-        let warns = |location: Option<&str>, restorable_ms| {
-            let backup = Backup {
-                location: location.map(str::to_owned),
-                restorable_ms,
-                ..Backup::default()
-            };
-            !backup.into_status_findings().is_empty()
-        };
-        assert!(warns(Some("/backup"), None));
-        assert!(!warns(Some("/backup"), Some(1)) && !warns(None, None));
     }
 }

@@ -61,7 +61,7 @@ pub(crate) fn check_meta_disk(disk: &MetaDiskStatus, is_one_server: bool) -> Opt
     let rows = disk.rows?;
     // A trial restore takes as much as the rows, and leaves twice the reserve free. The warning comes a little earlier.
     let trial_bytes = (rows.used_bytes / 4 * 5).saturating_add(disk.reserve_bytes);
-    // A cluster with `backup.url` keeps all small objects in the metadata, which then grows much faster.
+    // With `meta.inline_percent` at 100, a cluster keeps all small objects in the metadata, which grows much faster.
     let keeps_small_objects =
         !is_one_server && !rows.is_crowded && rows.inline_room_bytes == rows.room_bytes;
     let message = if (rows.is_crowded || keeps_small_objects) && usable < trial_bytes {
