@@ -55,12 +55,14 @@ def test_sign_out_ends_copies_of_the_cookie_but_no_other_session(page: Page, ser
     assert "Your session has ended" in copy.get("sign-in").text
 
 
-@pytest.mark.parametrize("command", ["key-remove {0.access_key}", "set {0.name} --suspended true", "remove {0.name}"])
+@pytest.mark.parametrize(
+    "command", ["access-key delete {0.access_key}", "user set {0.name} --suspended true", "user delete {0.name}"]
+)
 def test_session_ends_with_its_key_or_user(server: DevServer, command: str) -> None:
     person = server.user()
     visitor = Visitor(server, person)
     assert visitor.is_signed_in()
-    server.admin("user", *command.format(person).split())
+    server.admin(*command.format(person).split())
     assert not visitor.is_signed_in()
     assert visitor.sign_in(person).status == 403
 

@@ -73,19 +73,19 @@ class Administrator(Tenant):
         new_key = ["--access-key", key, "--secret-key-file", "-"]
         if len(self.facts) < USERS_MAX:
             user = next(self.names)
-            self.run(("user", user), (key,), ["add", user, *new_key], secret_of(key))
+            self.run(("user", user), (key,), ["user", "create", "--standalone", user, *new_key], secret_of(key))
             return
         fact, keys = self.chance.choice(list(self.facts.items()))
         if self.chance.random() < 0.3:
-            self.run(fact, None, ["remove", fact[1]])
+            self.run(fact, None, ["user", "delete", fact[1]])
         elif len(keys) > 1:
-            self.run(fact, keys[1:], ["key-remove", keys[0]])
+            self.run(fact, keys[1:], ["access-key", "delete", keys[0]])
         else:
-            self.run(fact, tuple(sorted((*keys, key))), ["key-add", fact[1], *new_key], secret_of(key))
+            self.run(fact, tuple(sorted((*keys, key))), ["access-key", "create", fact[1], *new_key], secret_of(key))
 
     def run(self, fact: Name, value: object, arguments: list[str], secret: str = "") -> None:
         start = time.time()
-        command = self.store.admin_command("user", *arguments)
+        command = self.store.admin_command(*arguments)
         environment = self.store.environment()
         result = subprocess.run(command, input=secret.encode(), env=environment, capture_output=True, check=False)
         self.record(fact, value, start, "unknown" if result.returncode else "ok")

@@ -262,7 +262,7 @@ def describe_access_keys(server: Store, manifest: Json) -> Json:
 
     def describe(user: str) -> Json:
         listed = server.client(manifest["root"], "iam").list_access_keys(UserName=user)["AccessKeyMetadata"]
-        reported = server.report(f"user key-list {user}") or []
+        reported = server.report(f"access-key list {user}") or []
         terms = {key["access_key"]: {name: key.get(name) for name in ("name", "expires_ms")} for key in reported}
         return {key["AccessKeyId"]: {"status": key["Status"]} | terms.get(key["AccessKeyId"], {}) for key in listed}
 

@@ -12,7 +12,7 @@ admin() {
 }
 
 # Usage: is_registered POD
-# Succeeds if the pod is in `nodes`, the output of `cairn admin nodes --json`.
+# Succeeds if the pod is in `nodes`, the output of `cairn admin node list --json`.
 is_registered() {
     [[ $nodes == *"\"name\": \"$1\""* ]]
 }
@@ -26,7 +26,7 @@ refuse_removed_volumes() {
         # A claim without the labels of the StatefulSet was prepared by hand.
         [ "$(field labels app.kubernetes.io/component)" = storage ] || continue
         # Without a response, the pod may be what the cluster lacks. A removed disk takes no data anyway.
-        nodes=$(admin nodes --json) || return 0
+        nodes=$(admin node list --json) || return 0
         is_registered "$pod" || claims+=("drive-*-$pod")
     done
     ((${#claims[@]} == 0)) ||
@@ -39,22 +39,22 @@ refuse_removed_volumes() {
 remove_pods() {
     local pod nodes pods=() code=0
     (($# > 0)) || return 0
-    nodes=$(admin nodes --json) || fail "$* would stop, but cannot be drained, because the cluster does not respond."
+    nodes=$(admin node list --json) || fail "$* would stop, but cannot be drained, because the cluster does not respond."
     for pod; do
         if is_registered "$pod"; then pods+=("$pod"); fi
     done
     ((${#pods[@]} > 0)) || return 0
     echo "draining ${pods[*]}"
-    admin drain --wait --timeout "${DRAIN_TIMEOUT_SECONDS}s" "${pods[@]}" || code=$?
+    admin node drain --wait --timeout "${DRAIN_TIMEOUT_SECONDS}s" "${pods[@]}" || code=$?
     case $code in
     0) ;;
-    2) fail "${pods[*]} still hold data, and the drain goes on. Upgrade again when 'cairn admin drain --wait" \
-        "${pods[*]}' has ended, or undo it with 'cairn admin drain --cancel ${pods[*]}'." ;;
+    2) fail "${pods[*]} still hold data, and the drain goes on. Upgrade again when 'cairn admin node drain" \
+        "--wait ${pods[*]}' has ended, or undo it with 'cairn admin node drain --cancel ${pods[*]}'." ;;
     *) fail "${pods[*]} would stop, but cannot be drained for the reason above. Keep the pods. To add other" \
         "pods or to change the image, do that in an upgrade of its own first. If the reason is less protection," \
         "and you accept that, run 'cairn admin node drain --yes ${pods[*]}' and upgrade again." ;;
     esac
     for pod in "${pods[@]}"; do
-        admin remove-node "$pod"
+        admin node remove "$pod"
     done
 }

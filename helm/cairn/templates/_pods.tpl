@@ -229,7 +229,7 @@ spec:
       lifecycle:
         preStop:
           exec:
-            command: [cairn, admin, prepare-stop, --timeout, {{ int $workload.stopTimeoutSeconds }}s]
+            command: [cairn, admin, node, prepare-stop, --timeout, {{ int $workload.stopTimeoutSeconds }}s]
       {{- end }}
       volumeMounts:
         {{- range $workload.claims }}

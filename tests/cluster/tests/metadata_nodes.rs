@@ -109,7 +109,7 @@ fn moved_group_has_only_the_chosen_voters_until_one_of_them_is_removed() {
         ("3 meta-3 meta-4 meta-5", "does not exist"),
         ("1 meta-3 meta-4 storage-1", "unknown node"),
     ] {
-        let command: Vec<&str> = ["move-group"]
+        let command: Vec<&str> = ["metadata-group", "move"]
             .into_iter()
             .chain(command.split(' '))
             .collect();

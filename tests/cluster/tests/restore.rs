@@ -183,7 +183,7 @@ fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_re
             output()
         );
     };
-    await_output("placement-groups", "1+1");
+    await_output("placement-group", "1+1");
     json(&cluster, &["backup", "now", "--wait"], 0);
     fs::rename(&place, &away).unwrap();
 

@@ -94,7 +94,7 @@ class Namespace:
             [ "$2" = --console-address ] || exec '{BINARY}' "$@"
             shift 3
             echo "$*" >>'{directory}/calls'
-            case $1 in nodes) cat '{directory}/nodes' ;; drain) exit {drain_code} ;; esac
+            case $2 in list) cat '{directory}/nodes' ;; drain) exit {drain_code} ;; esac
             """
         )
         program.chmod(0o755)

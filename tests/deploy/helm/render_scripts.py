@@ -115,7 +115,7 @@ class Scripts(Case):
                 setup = self.store.run_job(smaller, "Job", "setup")
                 self.assertEqual(setup.returncode, 1, setup.stderr)
                 self.assertIn(reason, setup.stderr)
-                self.assertNotIn("remove-node", calls.read_text())
+                self.assertNotIn("node remove", calls.read_text())
 
         # An earlier attempt has removed the last pod.
         calls = self.store.fake_cluster(["cairn-storage-a-3", *leaving[:2], "cairn-storage-b-10"])
@@ -123,10 +123,10 @@ class Scripts(Case):
         self.assertEqual(
             calls.read_text().splitlines(),
             [
-                "nodes --json",
-                "drain --wait --timeout 240s cairn-storage-a-4 cairn-storage-b-0",
-                "remove-node cairn-storage-a-4",
-                "remove-node cairn-storage-b-0",
+                "node list --json",
+                "node drain --wait --timeout 240s cairn-storage-a-4 cairn-storage-b-0",
+                "node remove cairn-storage-a-4",
+                "node remove cairn-storage-b-0",
             ],
         )
 

@@ -29,9 +29,9 @@ fn groups_follow_a_shrinking_server_and_objects_stay_readable() {
         let put = runtime.block_on(client.put(BUCKET, key, body(key)));
         assert_eq!(put.unwrap().status, 200);
     }
-    assert_eq!(list("placement-groups").len(), 24);
+    assert_eq!(list("placement-group").len(), 24);
 
-    let disks = list("disks");
+    let disks = list("disk");
     for command in [&["disk", "drain"][..], &["disk", "remove", "--wait"]] {
         for disk in &disks[2..] {
             let ran = server.admin(&[command, &[disk["disk"].as_str().unwrap(), "--yes"]].concat());
@@ -39,7 +39,7 @@ fn groups_follow_a_shrinking_server_and_objects_stay_readable() {
         }
     }
 
-    let has_shrunk = wait::until(TIMEOUT, || list("placement-groups").len() == 12);
+    let has_shrunk = wait::until(TIMEOUT, || list("placement-group").len() == 12);
     assert!(
         has_shrunk,
         "{}",

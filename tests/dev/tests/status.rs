@@ -225,9 +225,9 @@ fn commands_succeed_when_nobody_reads_their_output() {
     let scratch = Scratch::new("status-pipe");
     let server = Server::start(&Options::new(&scratch, scratch.disks(1)));
     for command in [
-        "nodes",
-        "disks",
-        "groups --json",
+        "node",
+        "disk",
+        "metadata-group --json",
         "user create --standalone zoe",
         "user list",
         "--help",

@@ -169,7 +169,7 @@ class Cluster:
         return json.loads(result.stdout)
 
     def prepare_stop(self, process: Process) -> None:
-        result = self.admin(process, "prepare-stop")
+        result = self.admin(process, "node", "prepare-stop")
         assert result.returncode == 0, f"{process.name}: {result.stderr}"
 
     def stop(self, process: Process) -> None:

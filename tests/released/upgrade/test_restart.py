@@ -69,6 +69,6 @@ class Restart(unittest.TestCase):
                 cluster.terminate(node)
                 cluster.start(node)
             # A restarted node learns from the others since when the dead node has been down.
-            result = cluster.admin(second, "prepare-stop", "--timeout", "20s")
+            result = cluster.admin(second, "node", "prepare-stop", "--timeout", "20s")
             self.assertIn(f"{dead.name} is down and has been unavailable for", result.stderr)
             self.assertNotIn(f"turn of this node: {dead.name}", result.stderr)

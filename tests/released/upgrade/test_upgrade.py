@@ -105,7 +105,7 @@ class FromLatestRelease(unittest.TestCase):
             return
         if old.role == "meta":
             # An old leader supports no next format, and so reports no reason to wait.
-            result = self.cluster.admin(seen_by, "transfer-leader", "0", old.name)
+            result = self.cluster.admin(seen_by, "metadata-group", "transfer-leader", "0", old.name)
             self.assertEqual(result.returncode, 0, result.stderr)
         deadline = time.monotonic() + ACTIVATION_SECONDS
         while time.monotonic() < deadline:

@@ -68,7 +68,12 @@ impl LocalAdmin {
     }
 
     pub(super) fn add_disk(&self, directory: &Path) -> Result<()> {
-        let arguments = ["admin".as_ref(), "add-disk".as_ref(), directory.as_os_str()];
+        let arguments = [
+            "admin".as_ref(),
+            "disk".as_ref(),
+            "add".as_ref(),
+            directory.as_os_str(),
+        ];
         let status = self
             .command(&arguments)
             .status()

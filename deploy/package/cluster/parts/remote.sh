@@ -259,7 +259,7 @@ prepare_stop() (
     set -a
     # shellcheck source=/dev/null
     . "$settings/root-keys.env"
-    cairn admin prepare-stop --config "$settings/$1.toml" "${@:2}"
+    cairn admin node prepare-stop --config "$settings/$1.toml" "${@:2}"
 )
 
 # Restarts the roles, unless the cluster cannot spare them. The argument is the id of the rolling restart. Standard input

@@ -237,7 +237,7 @@ start_pending() {
         on_pending_roles "$machine" await_roles ||
             fail "$machine is not ready. Remove the cause, and repeat the command"
         if is_among meta "$(<"$directory/pending/$machine")"; then
-            on "$machine" admin add-node "$machine" </dev/null >/dev/null ||
+            on "$machine" admin node add "$machine" </dev/null >/dev/null ||
                 fail "the metadata node of $machine does not vote yet. Repeat the command"
         fi
         rm "$directory/pending/$machine"

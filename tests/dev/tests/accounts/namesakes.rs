@@ -130,7 +130,11 @@ fn id_that_objects_or_keys_may_still_name_is_not_given_out_by_accident() {
 
     server.root().send(Request::new("DELETE", "/bucket")).ok();
     assert_refused(&server, "user create --standalone bob", "--inherit");
-    for command in ["add bob --inherit", "remove bob", "add bob"] {
+    for command in [
+        "create --standalone bob --inherit",
+        "delete bob",
+        "create --standalone bob",
+    ] {
         admin(&server, &format!("user {command}"));
     }
 }

@@ -70,15 +70,15 @@ fn pulled_disk_is_explained_without_the_words_of_a_cluster() {
     for command in [
         "status",
         "status --all",
-        "disks",
+        "disk",
         "capacity",
         "repair",
         "scrub",
         "fsck",
         "census",
         "activity",
-        "nodes",
-        "groups",
+        "node",
+        "metadata-group",
         "convert --all --dry-run",
     ] {
         let arguments: Vec<&str> = command.split(' ').collect();

@@ -128,7 +128,7 @@ impl Kubernetes {
 
     /// Deletes the pod of a node. If the cluster cannot spare the node, returns it to work, and fails.
     fn stop(&self, pod: &str) -> Result<()> {
-        let prepare = |option| self.exec(pod, &["cairn", "admin", "prepare-stop", option]);
+        let prepare = |option| self.exec(pod, &["cairn", "admin", "node", "prepare-stop", option]);
         if let Err(refusal) = prepare(STOP_TIMEOUT) {
             let cancelled = prepare("--cancel");
             cancelled.with_context(|| format!("{refusal:#}; cancel the stop"))?;
