@@ -17,13 +17,13 @@
 //! Earlier releases wrote volumes without the `f`, and stored the files of the metadata's backup in place of trees.
 
 mod commit;
-mod inventory;
+pub(crate) mod inventory;
 pub(crate) mod layout;
-mod locks;
+pub(crate) mod locks;
 pub(crate) mod point;
 mod sealing;
 mod slots;
-mod stored_items;
+pub(crate) mod stored_items;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod tree;
@@ -46,12 +46,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::error::Error;
-pub(crate) use inventory::{Inventory, KnownSizes};
-pub(crate) use locks::VolumeLocks;
-use locks::locker::Locker;
+use locks::locker::{Locker, NO_OBJECT_LOCK};
 use point::{Point, PointId, point_name};
 use slots::PackSlots;
-pub(crate) use stored_items::StoredItems;
 
 /// Files of one history of a server. Clones share the count of bytes.
 #[derive(Clone)]
@@ -137,7 +134,7 @@ impl Archive {
         let mut point: Point = self.get_json(&name).await?;
         // The files may be a copy of a locked backup.
         if point.lock.until_ms.take().is_some() && self.store.versions().is_some() {
-            point.lock.obstacle = Some(locks::NO_OBJECT_LOCK.to_owned());
+            point.lock.obstacle = Some(NO_OBJECT_LOCK.to_owned());
         }
         Ok(Point { number, ..point })
     }

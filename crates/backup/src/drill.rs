@@ -27,10 +27,12 @@ use self::reading::{Outcome, VersionReader};
 use crate::archive::Archive;
 use crate::archive::point::Point;
 use crate::jobs::{JobState, Jobs};
+use crate::lookout::Lookout;
 use crate::partial::PointIndex;
 use crate::points::{OpenPoint, lacking_imports};
 use crate::restore::new_target;
-use crate::schedule::{Lookout, ScheduleParts, Site, scratch};
+use crate::site::parts::ScheduleParts;
+use crate::site::{Site, scratch};
 use crate::verification::is_damage;
 
 /// Number of versions that are read at the same time.

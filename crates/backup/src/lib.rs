@@ -12,7 +12,9 @@
 //! - `metadata` connects the metadata's backup to the disks.
 //! - `archive` names, encrypts and packs the files of a backup of everything.
 //! - `points` saves, loads, lists and selects points, which are the states that can be restored.
-//! - `schedule` runs the backup of everything when it is due, and reports what can be restored.
+//! - `schedule` runs the backup of everything when it is due.
+//! - `site` has the place, the metadata and the published state, which all work on the backup shares.
+//! - `lookout` compares the points with the place, and reports what can be restored.
 //! - `service` adds the backup's state to a metadata node's status, and passes requests to `calls`.
 //! - `calls` serves the admin API's requests about the backup, on the leader of the root group.
 //! - `partial` lists the contents of a point, and restores a part of it into the running store.
@@ -20,6 +22,7 @@
 //! - `jobs` runs the long work of those two in the background.
 //! - `retention` decides how long points stay, and deletes them with the files that only they need.
 //! - `verification` reads all points back in daily shares, and the newest one on request.
+//! - `tier_copies` finds the points that need copies in cold tiers.
 //! - `histories` keeps a store and its copies from overwriting each other in a shared backup or
 //!   cold tier.
 //! - `restore` does the work of `cairn restore`, `cairn admin restore-metadata` and
@@ -32,6 +35,7 @@ mod drill;
 mod error;
 pub mod histories;
 mod jobs;
+mod lookout;
 pub mod metadata;
 mod partial;
 pub mod places;
@@ -40,6 +44,8 @@ pub mod restore;
 mod retention;
 pub mod schedule;
 pub mod service;
+mod site;
 #[cfg(test)]
 mod test_server;
+pub mod tier_copies;
 mod verification;

@@ -36,7 +36,8 @@ use self::saved::SavedPoint;
 pub(crate) use self::saved::{PointIndex, whole_body};
 use self::store::RunningStore;
 use crate::jobs::{JobState, Jobs};
-use crate::schedule::{ScheduleParts, Site};
+use crate::site::Site;
+use crate::site::parts::ScheduleParts;
 
 /// Time for which an opened point keeps its cache for further calls.
 const OPEN_POINT_GRACE: Duration = Duration::from_mins(1);

@@ -6,7 +6,6 @@
 //!
 //! `save` creates a point, with `blobs`. `load` restores all of its metadata, and `read` looks up single rows and
 //! blobs. `list` shows the points at a place, and `selection` picks one. `stored` lets other programs check them.
-//! `tier_copies` finds the points that need copies in cold tiers.
 
 mod blobs;
 pub(crate) mod dependencies;
@@ -19,7 +18,6 @@ mod selection;
 mod stored;
 #[cfg(test)]
 mod tests;
-mod tier_copies;
 
 pub(crate) use last_point::LastPoint;
 pub(crate) use list::{Histories, lacking_given_up, lacking_imports};
@@ -29,4 +27,3 @@ pub(crate) use read::PointReader;
 pub(crate) use save::SaveProgress;
 pub use save::SourceStore;
 pub use stored::StoredPoint;
-pub use tier_copies::TierCopyHolders;

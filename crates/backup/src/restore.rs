@@ -23,14 +23,9 @@ mod report;
 pub mod salvage;
 mod source;
 mod stopped_server;
+mod target;
 #[cfg(test)]
 mod tests;
-
-use std::path::Path;
-
-use cairn_meta::RestoreTarget;
-use cairn_runtime::SystemClock;
-use cairn_types::account::CanonicalId;
 
 pub use cairn_census::restore::ReplacedStore;
 pub use copies::ReadableCopies;
@@ -43,28 +38,4 @@ pub use preview::{DraftPreview, PointPreview, are_enough_disks};
 pub use report::Restored;
 pub use source::RestoreSource;
 pub use stopped_server::StoppedServer;
-
-/// Last lines of every restore.
-const QUIET: &str = "\
-The restored store is quiet: it expires nothing, and holds back replication, events, imports, cold
-tiers and backups. If it replaces the original, check its lifecycle rules, and then run
-`cairn admin promote`.";
-
-/// Describes the metadata node that a restore creates in `dir` now. `name` and `address` are empty for a single server.
-pub fn new_target(dir: &Path, name: String, address: String) -> RestoreTarget {
-    RestoreTarget {
-        dir: dir.to_owned(),
-        name,
-        address,
-        root_user: |cluster| CanonicalId::of_root(cluster).as_str().to_owned(),
-        now: SystemClock::shared().now(),
-    }
-}
-
-/// Returns the context for an error of a restore of the metadata in `dir`, before anything was installed.
-pub fn unchanged(dir: &Path) -> String {
-    format!(
-        "cannot restore the metadata in {}, which is unchanged",
-        dir.display()
-    )
-}
+pub use target::{new_target, unchanged};

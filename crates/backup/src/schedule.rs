@@ -1,9 +1,8 @@
 //! Schedule of the backup of everything. It runs in each process with metadata, and works while that process leads the
 //! root group.
 //!
-//! `run` makes a point, and has `verification` read it back and `clean_up` delete the old ones. Only `lookout` reports
-//! what can be restored, and only from the files that it has found in the place. `register` records what the place has,
-//! for the time when it is out of sight. `agenda` passes unfinished work to the next leader.
+//! `run` makes a point, and has `crate::verification` read it back and `clean_up` delete the old ones. Only
+//! `crate::lookout` reports what can be restored. `agenda` passes unfinished work to the next leader.
 //!
 //! Two leaders never work against each other. A deposed one drops its work, and a majority confirms the term before
 //! each change of the place. That leaves the requests that are already on their way. A late write only adds a file.
@@ -11,15 +10,7 @@
 
 mod agenda;
 mod clean_up;
-mod local;
-mod lookout;
-mod parts;
-mod progress;
-mod register;
-mod roll;
 mod run;
-pub(crate) mod scratch;
-mod site;
 #[cfg(test)]
 mod tests;
 
@@ -35,16 +26,16 @@ use cairn_types::namespace::BLOB_LEASE_VERSION;
 pub use crate::archive::point::KeptPeriods;
 use crate::drill::Drills;
 use crate::histories::SharedPlaces;
+use crate::lookout::{Depth, Lookout};
 use crate::partial::PartialRestores;
 pub use crate::retention::Retention;
+pub use crate::site::local::{LocalMetadata, LocalNode};
+pub use crate::site::parts::{DeletionCheck, ScheduleParts};
+use crate::site::progress::Progress;
+use crate::site::{Site, scratch};
 use crate::verification::{Share, Verification};
 use agenda::Agenda;
 pub(crate) use agenda::is_saving;
-pub use local::{LocalMetadata, LocalNode};
-pub(crate) use lookout::{Depth, Lookout};
-pub use parts::{DeletionCheck, ScheduleParts, ScheduleSettings};
-pub(crate) use progress::Progress;
-pub(crate) use site::Site;
 
 /// Interval at which requests are noticed, and progress is published.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -60,6 +51,19 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_ho
 
 const UPGRADE_UNFINISHED: &str =
     "it needs all processes to run this release: finish the upgrade, and see `cairn admin status`";
+
+/// Times of the backup of everything.
+#[derive(Debug, Clone, Copy)]
+pub struct ScheduleSettings {
+    /// Time between two points.
+    pub interval: Duration,
+    /// Time for which new points stay, and existing ones at least.
+    pub retention: Retention,
+    /// Size that the backups may reach; `None` if it is unknown.
+    pub capacity_bytes: Option<u64>,
+    /// Time within which each file of all points is read back; 0 for only on request.
+    pub verify_period: Duration,
+}
 
 /// Task that makes points when they are due or requested, and reads them back in between.
 pub(crate) struct Schedule {

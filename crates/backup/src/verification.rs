@@ -1,8 +1,4 @@
-//! Reads the points back: a share of all of them each day, or all of the newest one on request. `kept` lists their
-//! volumes, and `checks` decides which are due.
-
-mod checks;
-mod kept;
+//! Reads the points back: a share of all of them each day, or all of the newest one on request.
 
 use std::time::Duration;
 
@@ -13,10 +9,10 @@ use cairn_meta::{BackupError, RestoreTarget};
 use crate::archive::Archive;
 use crate::archive::point::Point;
 use crate::error::Error;
+use crate::lookout::{Depth, Lookout};
 use crate::points::OpenPoint;
-use crate::schedule::{Depth, Lookout, Progress, Site};
-pub(crate) use checks::{Checks, Rotation};
-pub(crate) use kept::KeptPoints;
+use crate::site::Site;
+use crate::site::progress::Progress;
 
 /// Time after which the results so far are stored, so that a restart or the next leader repeats little.
 const RECORD_INTERVAL: Duration = Duration::from_secs(30);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_backup::points::TierCopyHolders;
+use cairn_backup::tier_copies::TierCopyHolders;
 use cairn_cluster_client::{MetaClient, MutateError};
 use cairn_config::Config;
 use cairn_crypto::KeyRing;

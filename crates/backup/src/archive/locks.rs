@@ -26,15 +26,11 @@ use super::Archive;
 use super::point::{Lock, Point, point_name};
 use super::versions::is_rejection;
 use crate::error::Error;
-use locker::Locker;
+use locker::{Locker, NO_OBJECT_LOCK};
 pub(crate) use volume_locks::VolumeLocks;
 
 /// Time by which a point may be ahead of the place's clock. A later point is locked as if it were not.
 const LEAD_MAX_MS: u64 = 60 * 60 * 1000;
-
-/// Obstacle of a place that has had locks.
-pub(super) const NO_OBJECT_LOCK: &str =
-    "the bucket reports no Object Lock, although earlier backups were locked";
 
 impl Archive {
     /// Returns the archive for one backup, which locks its point for `retention` if the place has Object Lock.

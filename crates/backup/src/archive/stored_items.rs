@@ -14,9 +14,10 @@ use rocksdb::{
     WriteBatch,
 };
 
+use super::inventory::Inventory;
 use super::layout::{ItemPosition, VolumeSize, key_of};
 use super::volume::Volume;
-use super::{Archive, Inventory, blocking};
+use super::{Archive, blocking};
 use crate::error::Error;
 
 /// Bytes of the database's cache, and of each of its two write buffers.

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use cairn_crypto::{KeyRing, MasterKey};
 use cairn_types::id::ClusterId;
 
+use super::Archive;
+use super::inventory::{Inventory, KnownSizes};
 use super::layout::ItemPosition;
 use super::volume::{Reader, Writer};
-use super::{Archive, Inventory, KnownSizes};
 use crate::archive::point::Point;
 use crate::error::Error;
 use crate::places::memory::MemoryStore;

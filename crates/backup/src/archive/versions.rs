@@ -78,7 +78,7 @@ pub(crate) fn is_rejection(error: &io::Error) -> bool {
 }
 
 impl Archive {
-    /// Returns the versions of the files; `None` unless the place has Object Lock, and that is used.
+    /// Returns the versions of the files; `None` unless the place has Object Lock.
     ///
     /// # Errors
     /// When the place fails.

@@ -9,11 +9,12 @@ use cairn_admin_api::ChangeError;
 use cairn_admin_api::backup::{PointList, PointSummary, PointsRequest};
 use cairn_admin_api::units::objects_or_parts;
 
-use crate::archive::{Archive, Inventory, KnownSizes};
+use crate::archive::Archive;
+use crate::archive::inventory::{Inventory, KnownSizes};
 use crate::error::Error;
+use crate::lookout::Checks;
 use crate::points::{lacking_given_up, lacking_imports};
-use crate::schedule::Site;
-use crate::verification::Checks;
+use crate::site::Site;
 
 /// Maximum number of points on a page. Each is read from the place.
 const PAGE_LEN_MAX: usize = 100;

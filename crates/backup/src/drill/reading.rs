@@ -23,7 +23,7 @@ use tokio::sync::Semaphore;
 
 use super::Drill;
 use super::catalog::RestoredCatalog;
-use crate::archive::StoredItems;
+use crate::archive::stored_items::StoredItems;
 use crate::archive::volume::{Reader, SMALL_ITEM_LEN};
 use crate::error::Error;
 

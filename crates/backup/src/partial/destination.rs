@@ -6,6 +6,7 @@ use cairn_admin_api::ChangeError;
 use cairn_admin_api::partial_restore::{Plan, Restore};
 use cairn_cluster_client::QueryError;
 use cairn_engine::{Engine, ObjectMetadata};
+use cairn_import::{Job, Phase};
 use cairn_policy::ownership::Ownership;
 use cairn_policy::public_access::PublicAccessBlock;
 use cairn_s3::error::S3Error;
@@ -26,7 +27,6 @@ use cairn_types::storage_class::StorageClass;
 use cairn_types::version::{NamedVersion, Versioning};
 
 use super::new_bucket::NewBucket;
-use super::plan::{check_writable, lacks_policy};
 use super::saved::SavedBucket;
 use super::sealing::Sealer;
 use super::store::{RunningStore, bucket_name};
@@ -253,4 +253,32 @@ fn parse<T>(
     let document = settings.documents.get(&kind);
     let parsed = document.map(|document| parser(document.text()));
     parsed.transpose().map_err(ChangeError::refused)
+}
+
+/// Refuses a bucket that cannot take the restore.
+pub(super) fn check_writable(plan: &Plan, settings: &BucketSettings) -> Result<(), ChangeError> {
+    let name = &plan.to_bucket;
+    let import = Job::of(settings).map_err(ChangeError::refused)?;
+    if import.is_some_and(|job| job.phase != Phase::Finished) {
+        return Err(ChangeError::Refused(format!(
+            "bucket {name} is being imported: restore into another bucket, or finish the import first \
+             [command line: `cairn admin import finish`]"
+        )));
+    }
+    if plan.has_all_versions && settings.versioning != Some(Versioning::Enabled) {
+        return Err(ChangeError::Refused(format!(
+            "earlier versions need a bucket with versioning: enable it for {name}, or restore into a new bucket"
+        )));
+    }
+    Ok(())
+}
+
+/// Whether the saved bucket's policy is gone, or had a denial and has changed. It may have denied what the owners and
+/// ACLs of its objects allow.
+pub(super) fn lacks_policy(saved: &BucketSettings, present: &BucketSettings) -> bool {
+    let (Some(saved), Some(present)) = (&saved.policy, &present.policy) else {
+        return saved.policy.is_some();
+    };
+    let text = saved.text.text();
+    text != present.text.text() && String::from_utf8_lossy(text).contains("Deny")
 }

@@ -5,17 +5,16 @@ use std::time::Duration;
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::partial_restore::{Cursor, Plan, Position, Restore, Step, Totals};
 use cairn_admin_api::units::Time;
-use cairn_import::{Job, Phase};
 use cairn_runtime::random;
 use cairn_s3::new_key;
 use cairn_types::settings::{BucketSettings, DocumentKind};
-use cairn_types::version::Versioning;
 
+use super::destination::{check_writable, lacks_policy};
 use super::new_bucket::NewBucket;
 use super::readers;
 use super::saved::{PointIndex, SavedBucket, SavedPoint};
 use super::store::{RunningStore, bucket_name};
-use crate::schedule::Site;
+use crate::site::Site;
 
 /// Time for which earlier points are searched for a path that the newest one lacks.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -101,34 +100,6 @@ pub(super) async fn first_step(
         pending_bytes: 0,
         is_done: false,
     })
-}
-
-/// Refuses a bucket that cannot take the restore.
-pub(super) fn check_writable(plan: &Plan, settings: &BucketSettings) -> Result<(), ChangeError> {
-    let name = &plan.to_bucket;
-    let import = Job::of(settings).map_err(ChangeError::refused)?;
-    if import.is_some_and(|job| job.phase != Phase::Finished) {
-        return Err(ChangeError::Refused(format!(
-            "bucket {name} is being imported: restore into another bucket, or finish the import first \
-             [command line: `cairn admin import finish`]"
-        )));
-    }
-    if plan.has_all_versions && settings.versioning != Some(Versioning::Enabled) {
-        return Err(ChangeError::Refused(format!(
-            "earlier versions need a bucket with versioning: enable it for {name}, or restore into a new bucket"
-        )));
-    }
-    Ok(())
-}
-
-/// Whether the saved bucket's policy is gone, or had a denial and has changed. It may have denied what the owners and
-/// ACLs of its objects allow.
-pub(super) fn lacks_policy(saved: &BucketSettings, present: &BucketSettings) -> bool {
-    let (Some(saved), Some(present)) = (&saved.policy, &present.policy) else {
-        return saved.policy.is_some();
-    };
-    let text = saved.text.text();
-    text != present.text.text() && String::from_utf8_lossy(text).contains("Deny")
 }
 
 async fn select<'a>(

@@ -24,7 +24,7 @@ use super::failure::{Failure, unreadable};
 use crate::archive::Archive;
 use crate::archive::point::Point;
 use crate::points::PointReader;
-use crate::schedule::Site;
+use crate::site::Site;
 
 /// Maximum number of rows that one query returns.
 pub(super) const PAGE_LEN_MAX: u32 = 1000;

@@ -21,6 +21,3 @@ pub use found::FoundDisks;
 pub(crate) use placement::Placement;
 pub use service::offers::{collect_offers, offer};
 pub(crate) use store::DiskStore;
-
-/// Place of the backup in messages.
-const LOCATION: &str = "the storage disks";

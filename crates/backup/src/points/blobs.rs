@@ -19,10 +19,11 @@ use cairn_types::object::Extent;
 use futures::future::{join_all, try_join_all};
 use tokio::sync::{Mutex, Semaphore};
 
-use super::SaveProgress;
+use super::save::SaveProgress;
+use crate::archive::Archive;
 use crate::archive::layout::ItemPosition;
+use crate::archive::stored_items::StoredItems;
 use crate::archive::volume::{CONCURRENCY, SMALL_ITEM_LEN, Writer};
-use crate::archive::{Archive, StoredItems};
 use crate::error::Error;
 
 /// Number of blobs per query.

@@ -11,8 +11,9 @@ use cairn_meta::BackupStore;
 use cairn_types::id::ClusterId;
 use futures::future::LocalBoxFuture;
 
+use crate::archive::Archive;
+use crate::archive::inventory::{Inventory, KnownSizes};
 use crate::archive::point::{Lineage, Point, PointId};
-use crate::archive::{Archive, Inventory, KnownSizes};
 use crate::error::Error;
 
 /// Time from a point to the arrival of its file beyond which the list shows both.

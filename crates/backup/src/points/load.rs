@@ -11,7 +11,7 @@ use cairn_meta::{BackupError, BackupStore, Restore, RestoreTarget, SavedGroup, S
 use cairn_types::id::{ClusterId, GroupId};
 use futures::future::BoxFuture;
 
-use super::PointReader;
+use super::read::PointReader;
 use crate::archive::Archive;
 use crate::archive::point::{Point, point_name};
 use crate::error::Error;

@@ -24,10 +24,11 @@ use cairn_workers::BlobLease;
 use futures::future::BoxFuture;
 
 use super::blobs::{BlobCopier, BlobList, BlobSource, CopyPlan};
+use crate::archive::Archive;
 use crate::archive::layout::Tree;
 use crate::archive::point::{Contents, GroupContents, Point};
+use crate::archive::stored_items::StoredItems;
 use crate::archive::tree::{Leaves, TreeWriter};
-use crate::archive::{Archive, StoredItems};
 use crate::error::Error;
 
 /// Duration above which the first step is repeated, so that little is left for the time of the lease.

@@ -9,7 +9,7 @@ use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::{Query, Refusal, View};
 use futures::future::BoxFuture;
 
-use super::PointReader;
+use super::read::PointReader;
 use crate::archive::Archive;
 
 /// Committed point, whose rows and blobs are read from the place on demand.

@@ -10,8 +10,9 @@ use cairn_types::cluster::Topology;
 use cairn_types::id::{ClusterId, DiskId};
 use futures::future::LocalBoxFuture;
 
+use super::copies::ReadableCopies;
+use super::metadata::MetadataDraft;
 use super::report::NewerBlob;
-use super::{MetadataDraft, ReadableCopies};
 use crate::places::disks::FoundDisks;
 
 impl MetadataDraft {

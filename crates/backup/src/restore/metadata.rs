@@ -9,7 +9,7 @@ use cairn_types::cluster::MetaNode;
 use cairn_types::id::ClusterId;
 use futures::future::LocalBoxFuture;
 
-use super::Restored;
+use super::report::Restored;
 use crate::histories::choice;
 
 /// Restored metadata beside the present files. Dropping the draft removes it.

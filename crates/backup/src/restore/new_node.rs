@@ -11,7 +11,8 @@ use cairn_runtime::atomic_file;
 use futures::future::LocalBoxFuture;
 
 use super::marker::{self, Marker};
-use super::{QUIET, RestoreSource};
+use super::report::QUIET;
+use super::source::RestoreSource;
 
 /// File with the name of the point that a node was created from. It lies in the database's folder, so that it is moved
 /// aside along with that.

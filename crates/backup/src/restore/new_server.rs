@@ -7,8 +7,11 @@ use anyhow::{Result, bail, ensure};
 use cairn_admin_api::units::{Time, objects_or_parts};
 use futures::future::LocalBoxFuture;
 
+use super::directories::NewDirectories;
 use super::marker::Marker;
-use super::{NewDirectories, QUIET, RestoreSource, new_target};
+use super::report::QUIET;
+use super::source::RestoreSource;
+use super::target::new_target;
 
 /// Restore of a point whose metadata is installed in the directories of a server.
 ///

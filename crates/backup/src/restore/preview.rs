@@ -9,7 +9,8 @@ use cairn_types::cluster::Topology;
 use cairn_types::id::{ClusterId, DiskId};
 use futures::future::LocalBoxFuture;
 
-use super::{MetadataDraft, RestoreSource};
+use super::metadata::MetadataDraft;
+use super::source::RestoreSource;
 use crate::places::disks::Placement;
 use crate::points::{lacking_given_up, lacking_imports};
 

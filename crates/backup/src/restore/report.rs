@@ -8,20 +8,24 @@ use cairn_types::name::BucketName;
 use cairn_types::time::Timestamp;
 use serde::Serialize;
 
-use super::QUIET;
+/// Last lines of every restore.
+pub(super) const QUIET: &str = "\
+The restored store is quiet: it expires nothing, and holds back replication, events, imports, cold
+tiers and backups. If it replaces the original, check its lifecycle rules, and then run
+`cairn admin promote`.";
 
 const NEXT_STEPS: &str = "\
 Next:
   1. Empty the directories of the other metadata nodes, keeping their contents in a safe place.
   2. Start this node, then all other processes. Restart any that kept running since before the loss.
   3. Run `cairn admin fsck`. The collector is off, so that shards of lost objects stay on the disks.
-  4. Run `cairn admin collector on` to free their space. This also promotes the store.";
+  4. Run `cairn recover --real` to declare this the real store, and to free their space.";
 
 const NEXT_STEPS_OF_ONE_SERVER: &str = "\
 Next:
   1. Start the server.
   2. Run `cairn admin fsck`. The collector is off, so that shards of lost objects stay on the disks.
-  3. Run `cairn admin collector on` to free their space. This also promotes the store.";
+  3. Run `cairn recover --real` to declare this the real store, and to free their space.";
 
 /// Number of newer blobs that the text lists.
 const LISTED_BLOBS: usize = 10;

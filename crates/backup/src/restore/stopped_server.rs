@@ -15,7 +15,11 @@ use cairn_storage::{OfflineDisk, identify, label};
 use cairn_types::id::ClusterId;
 use futures::future::LocalBoxFuture;
 
-use super::{DraftPreview, MetadataDraft, ReadableCopies, disks, new_target, unchanged};
+use super::copies::ReadableCopies;
+use super::disks;
+use super::metadata::MetadataDraft;
+use super::preview::DraftPreview;
+use super::target::{new_target, unchanged};
 use crate::places::disks::FoundDisks;
 
 /// Directories of a `cairn serve` that does not run.

@@ -6,8 +6,8 @@
 use cairn_meta::{FileVersion, VersionedFile};
 use futures::{FutureExt, TryStreamExt, future};
 
-use crate::archive::VolumeLocks;
 use crate::archive::layout::volume_of;
+use crate::archive::locks::VolumeLocks;
 use crate::archive::point::point_name;
 use crate::archive::versions::{Versions, is_hidden, is_rejection};
 use crate::error::Error;

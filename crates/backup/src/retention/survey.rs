@@ -10,10 +10,12 @@ use futures::{FutureExt, StreamExt, stream};
 use super::growth::{Growth, SizeSample};
 use super::plan::{Condition, Plan, Shortening, StoredState};
 use super::rules::Retention;
+use crate::archive::Archive;
+use crate::archive::inventory::{Inventory, KnownSizes};
 use crate::archive::layout::key_of;
+use crate::archive::locks::VolumeLocks;
 use crate::archive::point::Point;
 use crate::archive::versions::{contents, is_hidden};
-use crate::archive::{Archive, Inventory, KnownSizes, VolumeLocks};
 use crate::error::Error;
 
 /// Number of points that are read at the same time.

@@ -9,9 +9,9 @@ use cairn_cluster_client::{MetaClient, WorkRecords};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
-use super::Site;
-use super::roll::Roll;
 use crate::retention::Shortening;
+use crate::site::Site;
+use crate::site::roll::Roll;
 
 const RECORD: &str = "backup-agenda";
 

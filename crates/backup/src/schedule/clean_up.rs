@@ -11,9 +11,11 @@ use cairn_admin_api::units::counted;
 use cairn_census::deletion::StoreTime;
 use cairn_crypto::KeyId;
 
+use super::Schedule;
 use super::agenda::AgendaRecord;
-use super::{Depth, Schedule};
-use crate::archive::{Archive, Inventory};
+use crate::archive::Archive;
+use crate::archive::inventory::Inventory;
+use crate::lookout::Depth;
 use crate::retention::{Fate, Plan, Protection, Shortening, Survey, Sweep};
 
 const NODES_DIFFER: &str =

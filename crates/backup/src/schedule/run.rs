@@ -14,12 +14,15 @@ use cairn_cluster_client::{Buckets, QueryError, WorkRecords};
 use cairn_runtime::{polling, random};
 use cairn_types::name::{BucketName, ObjectKey};
 
-use super::{Depth, POLL_INTERVAL, Progress, Schedule, scratch};
+use super::{POLL_INTERVAL, Schedule};
 use crate::archive::Archive;
 use crate::archive::point::{Lineage, Point};
 use crate::error::Error;
+use crate::lookout::Depth;
 use crate::points::{LastPoint, SaveProgress, dependencies};
 use crate::restore::new_target;
+use crate::site::progress::Progress;
+use crate::site::scratch;
 
 /// Number of attempts to save a point while the store itself fails, as during an election in a data group.
 const ATTEMPTS_MAX: usize = 3;

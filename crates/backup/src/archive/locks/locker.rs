@@ -22,6 +22,10 @@ const LOCK_MIN_MS: u64 = 10_000;
 
 pub(super) const PUT_RETENTION: &str = "s3:PutObjectRetention";
 
+/// Obstacle of a place that has had locks.
+pub(in crate::archive) const NO_OBJECT_LOCK: &str =
+    "the bucket reports no Object Lock, although earlier backups were locked";
+
 /// Locks of one backup.
 pub(in crate::archive) struct Locker {
     pub(super) support: LockSupport,

@@ -11,9 +11,10 @@ use cairn_types::id::ClusterId;
 use cairn_types::time::Timestamp;
 
 use super::locker::DAY_MS;
+use crate::archive::Archive;
+use crate::archive::inventory::{Inventory, KnownSizes};
 use crate::archive::point::{KeptPeriods, Point, point_name};
 use crate::archive::tests::draft;
-use crate::archive::{Archive, Inventory, KnownSizes};
 use crate::places::s3_server::{S3Server, Version};
 use crate::points::Histories;
 use crate::retention::Retention;

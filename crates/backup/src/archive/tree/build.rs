@@ -8,8 +8,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Row, encode_row};
 use crate::archive::layout::{ItemPosition, Tree};
+use crate::archive::stored_items::StoredItems;
 use crate::archive::volume::Writer;
-use crate::archive::{Archive, StoredItems, blocking};
+use crate::archive::{Archive, blocking};
 use crate::error::Error;
 
 /// Average length of a leaf of `Leaves::Short`. A changed row costs about that much, and a leaf about 80 bytes.

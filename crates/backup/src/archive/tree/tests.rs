@@ -6,9 +6,10 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Leaves, NodeCache, Nodes, Row, TreeWriter};
+use crate::archive::Archive;
 use crate::archive::layout::Tree;
+use crate::archive::stored_items::StoredItems;
 use crate::archive::tests::archive;
-use crate::archive::{Archive, StoredItems};
 use crate::error::Error;
 
 type Rows = BTreeMap<Bytes, Bytes>;

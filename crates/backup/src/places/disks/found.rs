@@ -16,7 +16,7 @@ use futures::future::join_all;
 use tokio::sync::Mutex;
 
 use super::inventory::Inventory;
-use super::placement::Placement;
+use super::placement::{LOCATION, Placement};
 use super::service::{Action, Disks, PieceReply, PieceRequest, call};
 
 /// Disks that a restore has found. They are only read.
@@ -109,7 +109,7 @@ impl FoundDisks {
 #[tonic::async_trait]
 impl BackupStore for FoundDisks {
     fn location(&self) -> String {
-        super::LOCATION.to_owned()
+        LOCATION.to_owned()
     }
 
     async fn put(&self, _: &str, _: Bytes) -> io::Result<()> {

@@ -11,6 +11,9 @@ use cairn_types::id::DiskId;
 use super::inventory::Holders;
 use super::service::Disks;
 
+/// Place of the backup in messages.
+pub(super) const LOCATION: &str = "the storage disks";
+
 /// Profile and disks for a new edition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Target {

@@ -16,7 +16,7 @@ use cairn_runtime::{Mutex, SharedClock};
 use tokio::sync::{MappedMutexGuard, MutexGuard};
 
 use super::inventory::Inventory;
-use super::placement::Placement;
+use super::placement::{LOCATION, Placement};
 use super::service::Disks;
 use upkeep::LastRun;
 
@@ -143,7 +143,7 @@ impl DiskStore {
 #[tonic::async_trait]
 impl BackupStore for DiskStore {
     fn location(&self) -> String {
-        super::LOCATION.to_owned()
+        LOCATION.to_owned()
     }
 
     async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {

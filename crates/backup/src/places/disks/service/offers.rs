@@ -25,7 +25,7 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::places::disks::FoundDisks;
+use crate::places::disks::found::FoundDisks;
 use crate::places::disks::service::Disks;
 
 /// Pause between two offers of a disk to one address.

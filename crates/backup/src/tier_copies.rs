@@ -20,9 +20,9 @@ use cairn_types::namespace::data::UnreferencedCopy;
 use cairn_workers::{BackupPoints, CopyHolder};
 use futures::future::BoxFuture;
 
-use super::{LastPoint, PointReader};
 use crate::archive::Archive;
 use crate::error::Error;
+use crate::points::{LastPoint, PointReader};
 use crate::schedule::is_saving;
 
 /// Difference between the clocks of two metadata nodes that a comparison of dates allows for, in milliseconds.

@@ -6,9 +6,9 @@ use std::time::Duration;
 use cairn_census::backup_places::{BackupPlaces, KnownPlace};
 use cairn_cluster_client::WorkRecords;
 
-use super::Site;
+use super::kept::KeptPoints;
 use crate::error::Error;
-use crate::verification::KeptPoints;
+use crate::site::Site;
 
 /// Points of the place beyond those of the present history.
 #[derive(Default)]

@@ -11,7 +11,7 @@ const POINTS_MAX: usize = 2_000;
 /// Points that the place should have. The agenda stores them, so that they outlast a term.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Roll {
+pub(crate) struct Roll {
     /// Number of the newest point that was entered. A place without it may be another one, and has a finding of its own.
     newest: Option<u64>,
     /// Expiry of each point by its number, in milliseconds since 1970.
@@ -20,7 +20,7 @@ pub(super) struct Roll {
 
 impl Roll {
     /// Enters the listed points with their expiries, and drops the expired ones. Of too many, those stay that expire last.
-    pub(super) fn enter(&mut self, listed: BTreeMap<u64, u64>, now_ms: u64) {
+    pub(crate) fn enter(&mut self, listed: BTreeMap<u64, u64>, now_ms: u64) {
         // The place may be an empty mount point.
         let Some(newest) = listed.keys().next_back().copied() else {
             return;
@@ -37,14 +37,14 @@ impl Roll {
     }
 
     /// Allows these points to vanish.
-    pub(super) fn release(&mut self, numbers: impl IntoIterator<Item = u64>) {
+    pub(crate) fn release(&mut self, numbers: impl IntoIterator<Item = u64>) {
         for number in numbers {
             self.expiries.remove(&number);
         }
     }
 
     /// Returns the points that a listing lacks before their expiry, the oldest first.
-    pub(super) fn vanished(&self, listed: &BTreeSet<u64>, now_ms: u64) -> Vec<u64> {
+    pub(crate) fn vanished(&self, listed: &BTreeSet<u64>, now_ms: u64) -> Vec<u64> {
         if self.newest.is_some_and(|newest| !listed.contains(&newest)) {
             return Vec::new();
         }

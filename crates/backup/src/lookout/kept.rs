@@ -7,9 +7,10 @@ use std::time::Duration;
 use cairn_census::backup_places::KnownPlace;
 use cairn_crypto::KeyId;
 
+use crate::archive::Archive;
+use crate::archive::inventory::{Inventory, KnownSizes};
 use crate::archive::layout::VolumeSize;
 use crate::archive::point::Point;
-use crate::archive::{Archive, Inventory, KnownSizes};
 use crate::error::Error;
 
 /// Summary of all points of a history. Its memory grows with the sum of points and volumes, and not their product.

@@ -1,5 +1,11 @@
 //! Place, metadata and published state, which the schedule, the lookout, the verification and the calls share.
 
+pub(crate) mod local;
+pub(crate) mod parts;
+pub(crate) mod progress;
+pub(crate) mod roll;
+pub(crate) mod scratch;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -12,11 +18,12 @@ use cairn_meta::BackupStore;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Mutex, SharedClock};
 
-use super::roll::Roll;
-use super::{LocalMetadata, ScheduleParts};
 use crate::archive::Archive;
 use crate::error::Error;
 use crate::points::SourceStore;
+use local::LocalMetadata;
+use parts::ScheduleParts;
+use roll::Roll;
 
 /// Labels that distinguish the counters of the backup of everything from those of the metadata's backup.
 const LABELS: &[(&str, &str)] = &[("kind", "everything")];
@@ -26,21 +33,21 @@ pub(crate) struct Site {
     pub(crate) store: Arc<dyn BackupStore>,
     pub(crate) clock: SharedClock,
     pub(crate) keys: KeyRing,
-    pub(super) key_guard: KeyGuard,
+    pub(crate) key_guard: KeyGuard,
     pub(crate) meta: MetaClient,
     pub(crate) origin: SourceStore,
-    pub(super) local: LocalMetadata,
+    pub(crate) local: LocalMetadata,
     /// Expiry of each point of the present history by its number, as of the last attempt at a backup.
     pub(crate) expiries: Mutex<BTreeMap<u64, u64>>,
     /// Copy of the roll in the agenda.
-    pub(super) roll: Mutex<Roll>,
+    pub(crate) roll: Mutex<Roll>,
     metrics: Metrics,
     /// Term in which this process writes the backup, and the state of the backup; `None` while it does not.
     published: Mutex<Option<(u64, FullBackup)>>,
 }
 
 impl Site {
-    pub(super) fn new(store: Arc<dyn BackupStore>, parts: ScheduleParts) -> Self {
+    pub(crate) fn new(store: Arc<dyn BackupStore>, parts: ScheduleParts) -> Self {
         Self {
             store,
             clock: Arc::clone(parts.origin.meta.clock()),
@@ -80,18 +87,18 @@ impl Site {
     }
 
     /// Makes this process the writer of the backup for a term.
-    pub(super) fn take_over(&self, term: u64, state: FullBackup) {
+    pub(crate) fn take_over(&self, term: u64, state: FullBackup) {
         *self.published.lock() = Some((term, state));
     }
 
     /// Withdraws the state and the gauges, which the next leader publishes.
-    pub(super) fn stand_down(&self) {
+    pub(crate) fn stand_down(&self) {
         *self.published.lock() = None;
         self.export_times();
     }
 
     /// Whether a majority confirms that no other process has taken over since this one did.
-    pub(super) async fn is_writer(&self) -> bool {
+    pub(crate) async fn is_writer(&self) -> bool {
         let term = self.published.lock().as_ref().map(|(term, _)| *term);
         term.is_some() && self.local.confirm_term().await == term
     }
@@ -120,7 +127,7 @@ impl Site {
     }
 
     /// Copies the times of the newest point from the published state into the gauges.
-    pub(super) fn export_times(&self) {
+    pub(crate) fn export_times(&self) {
         let state = self.published().map_or_default(|(_, state)| state);
         let export = |name, time_ms: Option<u64>| {
             let seconds = time_ms.unwrap_or(0) / 1000;
@@ -135,7 +142,7 @@ impl Site {
         export("cairn_backup_verified_time_seconds", state.verified_ms);
     }
 
-    pub(super) fn count_written(&self, len_bytes: u64) {
+    pub(crate) fn count_written(&self, len_bytes: u64) {
         let written = self
             .metrics
             .counter("cairn_backup_written_bytes_total", LABELS);

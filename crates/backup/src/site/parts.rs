@@ -1,8 +1,7 @@
-//! Settings and clients with which a process starts the schedule.
+//! Clients with which a process starts the schedule.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use cairn_access_admin::grants::Grants;
 use cairn_crypto::KeyRing;
@@ -12,25 +11,11 @@ use cairn_runtime::{Metrics, Tasks};
 use cairn_s3_client::Bucket;
 use futures::future::BoxFuture;
 
-use super::LocalMetadata;
+use super::local::LocalMetadata;
 use crate::points::SourceStore;
-use crate::retention::Retention;
 
 /// Function that returns whether old points may be deleted now, which they may not while the retention is in doubt.
 pub type DeletionCheck = Arc<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;
-
-/// Times of the backup of everything.
-#[derive(Debug, Clone, Copy)]
-pub struct ScheduleSettings {
-    /// Time between two points.
-    pub interval: Duration,
-    /// Time for which new points stay, and existing ones at least.
-    pub retention: Retention,
-    /// Size that the backups may reach; `None` if it is unknown.
-    pub capacity_bytes: Option<u64>,
-    /// Time within which each file of all points is read back; 0 for only on request.
-    pub verify_period: Duration,
-}
 
 /// Parts of a running store that the schedule uses.
 pub struct ScheduleParts {

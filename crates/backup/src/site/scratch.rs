@@ -8,7 +8,8 @@ use anyhow::{Context, Result};
 use cairn_runtime::{random, threads};
 use futures::future::join_all;
 
-use super::{LocalMetadata, Site};
+use super::Site;
+use super::local::LocalMetadata;
 
 /// Folder of the temporary directories of backups, in the directory of a metadata node.
 const FOLDER: &str = "full-backup";
@@ -20,7 +21,7 @@ const DRILL_FOLDER: &str = "backup-drill";
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates an empty directory for a backup.
-pub(super) async fn create(site: &Site) -> Result<PathBuf> {
+pub(crate) async fn create(site: &Site) -> Result<PathBuf> {
     create_in(site, FOLDER).await
 }
 
@@ -30,7 +31,7 @@ pub(crate) async fn create_for_drill(site: &Site) -> Result<PathBuf> {
 }
 
 /// Removes the directories of backups, also those that a crash has left. The next call repeats what fails.
-pub(super) async fn remove_all(local: &LocalMetadata) {
+pub(crate) async fn remove_all(local: &LocalMetadata) {
     remove(local, FOLDER).await;
 }
 

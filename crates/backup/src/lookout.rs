@@ -1,4 +1,12 @@
 //! Compares the points with the place, and publishes what can be restored in the status and the metrics.
+//!
+//! The report rests only on the files that were found in the place. `kept` lists the points and their volumes, and
+//! `checks` decides which are due to be read back. `register` records what the place has, for the time when it is out of
+//! sight.
+
+mod checks;
+mod kept;
+mod register;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -16,14 +24,17 @@ use cairn_runtime::{error_chain, file_system, polling, threads};
 use cairn_s3_client::is_key_refusal;
 use tokio::sync::{Mutex, watch};
 
-use super::Site;
-use super::register::Register;
+use crate::archive::Archive;
+use crate::archive::inventory::{Inventory, KnownSizes};
 use crate::archive::point::{Dependencies, Point};
-use crate::archive::{Archive, Inventory, KnownSizes};
 use crate::error::Error;
 use crate::histories::SharedPlaces;
 use crate::points::{LastPoint, dependencies};
-use crate::verification::{Checks, KeptPoints, Rotation};
+use crate::site::Site;
+pub(crate) use checks::Checks;
+use checks::Rotation;
+use kept::KeptPoints;
+use register::Register;
 
 /// Pause between two looks. In a directory, each look reads the newest point.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
@@ -152,7 +163,7 @@ impl Pace {
 }
 
 impl Lookout {
-    pub(super) fn new(site: Arc<Site>, places: &SharedPlaces, verify_period: Duration) -> Self {
+    pub(crate) fn new(site: Arc<Site>, places: &SharedPlaces, verify_period: Duration) -> Self {
         Self {
             site,
             places: places.clone(),
@@ -164,7 +175,7 @@ impl Lookout {
     }
 
     /// Discards the results of earlier looks, because another leader may have changed the place since.
-    pub(super) async fn forget(&self) {
+    pub(crate) async fn forget(&self) {
         *self.memory.lock().await = Memory::default();
     }
 
@@ -197,13 +208,13 @@ impl Lookout {
     }
 
     /// Returns the number of the last point in which reading has found damage.
-    pub(super) async fn damaged_point(&self) -> Option<u64> {
+    pub(crate) async fn damaged_point(&self) -> Option<u64> {
         let memory = self.memory.lock().await;
         memory.read_damage.as_ref().map(|(number, _)| *number)
     }
 
     /// Returns the ids of the damaged volumes whose marks the place has refused.
-    pub(super) async fn unmarked_volumes(&self) -> BTreeSet<String> {
+    pub(crate) async fn unmarked_volumes(&self) -> BTreeSet<String> {
         self.memory.lock().await.unmarked.clone()
     }
 

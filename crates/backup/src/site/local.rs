@@ -31,11 +31,11 @@ pub struct LocalNode {
 }
 
 impl LocalMetadata {
-    pub(super) fn is_in_cluster(&self) -> bool {
+    pub(crate) fn is_in_cluster(&self) -> bool {
         matches!(self, Self::Node(_))
     }
 
-    pub(super) fn nodes(&self) -> Vec<LocalNode> {
+    pub(crate) fn nodes(&self) -> Vec<LocalNode> {
         match self {
             Self::Node(node) => vec![node.clone()],
             Self::Server(replicas) => replicas(),
@@ -43,7 +43,7 @@ impl LocalMetadata {
     }
 
     /// Returns the term in which this process leads the root group, in its own view; `None` if it does not lead.
-    pub(super) fn term(&self) -> Option<u64> {
+    pub(crate) fn term(&self) -> Option<u64> {
         match self {
             Self::Node(node) => node.meta.root_term(),
             Self::Server(_) => Some(ONLY_TERM),
@@ -51,7 +51,7 @@ impl LocalMetadata {
     }
 
     /// Like `term`, once a majority has confirmed it.
-    pub(super) async fn confirm_term(&self) -> Option<u64> {
+    pub(crate) async fn confirm_term(&self) -> Option<u64> {
         match self {
             Self::Node(node) => node.meta.confirm_root_term().await,
             Self::Server(_) => Some(ONLY_TERM),
@@ -59,14 +59,14 @@ impl LocalMetadata {
     }
 
     /// Returns the node that leads the root group. Fails during an election.
-    pub(super) fn root_leader(&self) -> Result<LocalNode> {
+    pub(crate) fn root_leader(&self) -> Result<LocalNode> {
         let mut nodes = self.nodes().into_iter();
         let leader = nodes.find(|node| node.meta.leads(GroupId::ROOT));
         leader.context("the metadata has no leader")
     }
 
     /// Returns all groups at one instant.
-    pub(super) async fn freeze(&self) -> Result<FrozenMetadata, Error> {
+    pub(crate) async fn freeze(&self) -> Result<FrozenMetadata, Error> {
         let leader = self
             .root_leader()
             .map_err(|error| QueryError::Unavailable {
