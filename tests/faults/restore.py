@@ -139,6 +139,7 @@ def restores_during_work(run: Run) -> None:
             untouched, reads, lost = history.store(20, 200 * KIB), 0, set()
             run.expect("converted", "transitioned", "moved")
             for number, backup in enumerate(run.schedule(["backup-works", "backup-away"], run.scaled(50))):
+                cluster.admin("promote")
                 cluster.admin("collector", "on")
                 cluster.admin("storage-class", "set", "STANDARD_IA", "--yes", "--profile", ("2+1", "2+2")[number % 2])
                 untouched += history.store(3, 200 * KIB)

@@ -14,6 +14,7 @@ pub mod users;
 
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_admin_api::ErrorCode;
@@ -27,7 +28,7 @@ use cairn_types::mode::Mode;
 use http::{Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SetOnce};
 
 use crate::commands::{Admin, Authenticate, activity, log_level};
 
@@ -45,6 +46,9 @@ use stop::{StopApi, StopControl};
 
 /// Maximum number of connections for metrics scrapers, health probes and operators.
 pub const MAX_CONNECTIONS: usize = 64;
+
+/// Longest wait of a request for the admin API to open. It is below the client's timeout for a response.
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Text of `/` for clients other than browsers, and in processes without pages.
 const WELCOME: &str = "\
@@ -66,7 +70,7 @@ pub struct AdminListener {
     metrics: Metrics,
     probe: Probe,
     metrics_access: OnceLock<MetricsAccess>,
-    admin: OnceLock<Admin>,
+    admin: SetOnce<Admin>,
     mode: Mode,
     /// Port of the S3 API of one server, for the page `/`; `None` in a cluster.
     s3_port: Option<u16>,
@@ -94,7 +98,7 @@ impl AdminListener {
             metrics,
             probe,
             metrics_access: OnceLock::new(),
-            admin: OnceLock::new(),
+            admin: SetOnce::new(),
             mode,
             s3_port,
             controls: OnceLock::new(),
@@ -165,6 +169,8 @@ impl AdminListener {
             };
         }
         if path.starts_with(CONTROLS_PREFIX) {
+            // The controls open before the admin API.
+            self.await_start().await;
             return match self.controls.get() {
                 Some(handler) => controls::respond(handler, request).await,
                 None if self.mode.routes_test_controls() => response(Err(starting())),
@@ -197,7 +203,6 @@ impl AdminListener {
             _ if self.mode.serves_foreign_health_paths() && HEALTH_ALIASES.contains(&path) => {
                 readiness("ready\n", (self.probe)())
             }
-            // Clients of earlier releases compare the first two words.
             _ => error_response(
                 ErrorCode::UnknownPath,
                 "unknown path; available: /-/live, /-/ready, /-/writable, /-/healthy, /metrics, /admin/v1/status, /admin/v1/users, /admin/v1/buckets",
@@ -212,6 +217,9 @@ impl AdminListener {
         request: Request<Incoming>,
         tasks: &Tasks,
     ) -> Option<Result<String, ErrorResponse>> {
+        if !matches!(route, Route::Stop(_)) {
+            self.await_start().await;
+        }
         Some(match route {
             Route::Stop(call) => self.stop.get()?.respond(call, request).await,
             Route::OwnActivity => {
@@ -235,6 +243,14 @@ impl AdminListener {
             }
             Route::Command(endpoint) => endpoint.respond(self.admin.get()?, request).await,
         })
+    }
+
+    /// Waits for the admin API to open, if the mode holds requests until then.
+    async fn await_start(&self) {
+        if self.mode.holds_admin_requests_during_start() {
+            // After a timeout, the request gets the error `starting`.
+            let _ = tokio::time::timeout(START_TIMEOUT, self.admin.wait()).await;
+        }
     }
 
     fn welcome(&self) -> String {

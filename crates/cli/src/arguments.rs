@@ -3,7 +3,6 @@
 mod controller;
 mod foreign;
 mod recover;
-pub(crate) mod released;
 mod setup;
 
 use std::ffi::OsString;
@@ -58,13 +57,12 @@ impl Arguments {
     }
 
     /// Parses a command line that begins with the name of the program. The command lines of other S3 servers
-    /// are accepted as forms of `cairn dev`, and the spellings of earlier releases as their present forms.
+    /// are accepted as forms of `cairn dev`.
     ///
     /// # Errors
     /// When the words are invalid, or request the help or the version.
     pub fn of_words(words: Vec<OsString>, is_container: bool) -> Result<Self, clap::Error> {
         let (words, foreign) = foreign::translate(words, is_container);
-        let words = released::translate(words);
         let matches = Self::command()
             .try_get_matches_from(&words)
             .map_err(|error| {
@@ -141,6 +139,8 @@ pub enum Command {
     Recover(Box<RecoverArguments>),
     /// Restore a backup onto a new server or a new cluster.
     ///
+    /// Try `cairn recover` first, which chooses the way. This command is for a cluster without `cairn-cluster`.
+    ///
     /// The backup may be of either, and the machines and disks may differ from the original's. Run this as the user of
     /// the server. After an interruption, repeat it.
     ///
@@ -149,7 +149,6 @@ pub enum Command {
     ///
     /// For a cluster, run this on one stopped metadata node with its configuration. That restores the metadata. Then
     /// start all processes: they restore the objects, which `cairn admin restore --wait` follows.
-    #[command(hide = true)]
     Restore(FullRestoreArguments),
     /// Rebuild damaged metadata that no other copy can replace.
     ///
@@ -358,6 +357,9 @@ pub(crate) enum AdminCommand {
         #[command(subcommand)]
         command: Option<operator::nodes::NodeCommand>,
     },
+    /// `node prepare-stop`, as the units of the previous release call it during an upgrade. Goes after 0.2.
+    #[command(hide = true)]
+    PrepareStop(operator::stop::StopArguments),
     /// Show, add or move the groups into which the metadata is divided.
     MetadataGroup {
         #[command(subcommand)]
@@ -420,11 +422,12 @@ pub(crate) enum AdminCommand {
     Backup(operator::backup::BackupArguments),
     /// Rebuild the metadata after most of its copies are lost or damaged.
     ///
+    /// This command is for a cluster without `cairn-cluster`. Elsewhere, `cairn recover` chooses the way.
+    ///
     /// Needs no server. Stop all processes of the cluster. Then run this once, on one metadata node, as the user of
     /// its server and with its configuration (--config). Files in its directory are kept. The other metadata nodes
     /// then start with empty directories. Changes that the backup or this node's copy lacks are lost.
     /// For a single server, stop it, and use --from-disks.
-    #[command(hide = true)]
     RestoreMetadata(RestoreArguments),
     /// Show how far `cairn restore` has come with the objects of a cluster.
     ///
@@ -565,7 +568,7 @@ pub(crate) enum AdminCommand {
     /// Switch the removal of unused data on or off.
     ///
     /// The collector removes data on the disks that belongs to no object. A restore of the metadata switches it
-    /// off. Switching it on after such a restore also declares the store to be the real one.
+    /// off, and `cairn recover --real` switches it on again.
     Collector {
         #[arg(value_enum, default_value = "status")]
         action: operator::collector::CollectorAction,
@@ -720,6 +723,16 @@ mod tests {
         let expected = concat!("cairn ", env!("CARGO_PKG_VERSION"), " (0123abc)\n");
         assert_eq!(line("--version").as_deref(), Some(expected));
         assert_eq!(line("--help"), None);
+    }
+
+    #[test]
+    fn units_of_the_previous_release_can_prepare_a_stop() {
+        let line = "cairn admin prepare-stop --config meta.toml --timeout 1m";
+        let command = Arguments::try_parse_from(line.split(' ')).unwrap().command;
+        let Command::Admin(admin) = command else {
+            panic!("{command:?}");
+        };
+        assert!(matches!(admin.command, AdminCommand::PrepareStop(_)));
     }
 
     #[test]

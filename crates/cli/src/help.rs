@@ -28,7 +28,8 @@ pub(crate) const GROUPS: &[(&str, &[&str])] = &[
     ("Access", &["access-key", "explain", "iam", "account", "provision", "rotate"]),
     ("Objects", &["key", "storage-class", "convert", "events", "replication", "import", "rewind"]),
     ("Checks and recovery", &[
-        "alerts", "repair", "scrub", "census", "fsck", "what-if", "backup", "accept-place", "collector", "clock",
+        "alerts", "repair", "scrub", "census", "fsck", "what-if", "backup", "restore-metadata", "accept-place",
+        "collector", "clock",
     ]),
     ("Clusters", &["node", "rebalance", "ca", "metadata-group", "placement-group"]),
     ("Test servers", &["reset", "faults"]),

@@ -5,8 +5,7 @@
 //!
 //! # Modules
 //!
-//! - `arguments` defines all commands and flags. Their doc comments are the help texts. Its child
-//!   `released` has the spellings of earlier releases.
+//! - `arguments` defines all commands and flags. Their doc comments are the help texts.
 //! - `help` adds examples, groups of commands and tips to the help.
 //! - `manual` generates manual pages, shell completions, and parts of the manual's reference.
 //! - `configure` builds the configuration of a single server from its flags and all other sources.

@@ -151,6 +151,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::Node { command } => {
             return nodes::run(&cli()?, command.as_ref(), &arguments.target);
         }
+        AdminCommand::PrepareStop(stop) => return stop::run(&arguments.target, json, stop),
         AdminCommand::MetadataGroup { command } => metadata_groups::run(&cli()?, command.as_ref())?,
         AdminCommand::PlacementGroup {
             command: None | Some(reports::PlacementGroupCommand::List),

@@ -144,6 +144,12 @@ impl Mode {
         matches!(self, Self::DropIn)
     }
 
+    /// Whether requests of `cairn admin` wait while the server starts, instead of getting 503. Callers of other
+    /// servers take an open port for readiness.
+    pub const fn holds_admin_requests_during_start(self) -> bool {
+        matches!(self, Self::DropIn)
+    }
+
     /// Whether the process uses the channels and the heartbeat in `[alerts]`.
     pub const fn sends_alerts(self) -> bool {
         matches!(self, Self::Cluster | Self::Serve)

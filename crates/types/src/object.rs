@@ -159,19 +159,13 @@ impl Content {
         }
     }
 
-    /// Returns the bytes of the shown part that a request's `partNumber` selects. That is a position from 1, or a
-    /// part's own number if it exceeds the number of parts.
+    /// Returns the bytes of the shown part that a request's `partNumber` selects. That is a position from 1.
     pub fn shown_range(&self, number: u16) -> Option<Range<u64>> {
+        let index = usize::from(number).checked_sub(1)?;
         let parts = self.shown_parts()?;
-        let is_position = usize::from(number) <= parts.len();
-        let mut start = 0;
-        for (part, position) in parts.iter().zip(1..) {
-            if number == if is_position { position } else { part.number } {
-                return Some(start..start + part.len);
-            }
-            start += part.len;
-        }
-        None
+        let len = parts.get(index)?.len;
+        let start: u64 = parts.iter().take(index).map(|part| part.len).sum();
+        Some(start..start + len)
     }
 
     /// Returns the bytes of the version that the stored part `number` has, if there is such a part.

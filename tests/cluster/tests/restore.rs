@@ -217,7 +217,8 @@ fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_re
         "cairn recover --real",
     );
 
-    assert_eq!(json(&cluster, &["collector", "on"], 0)["is_quiet"], false);
+    assert_eq!(json(&cluster, &["collector", "on"], 0)["is_quiet"], true);
+    json(&cluster, &["promote"], 0);
     json(&cluster, &["convert", "--all", "--wait"], 0);
     json(&cluster, &["node", "drain", "storage-1", "--wait"], 0);
     assert_eq!(

@@ -75,15 +75,16 @@ async fn get_with_part_number_returns_only_the_part_at_that_position() {
     let complete = bucket.complete_multipart_upload("key").upload_id(&upload);
     let complete = complete.multipart_upload(completed_upload(parts));
     complete.send().await.unwrap();
-    // Above the count of parts, the number of the upload names the part.
-    for (number, body) in [(1, &bodies[0]), (2, &bodies[1]), (7, &bodies[1])] {
+    for (number, body) in [(1, &bodies[0]), (2, &bodies[1])] {
         let get = bucket.get_object("key").part_number(number);
         let get = get.send().await.unwrap();
         assert_eq!(get.parts_count(), Some(2));
         assert_bytes(&get.body.collect().await.unwrap().to_vec(), body);
     }
-    let beyond = bucket.get_object("key").part_number(3).send().await;
-    assert_refused(beyond, 416, "InvalidPartNumber");
+    for number in [3, 7] {
+        let beyond = bucket.get_object("key").part_number(number).send().await;
+        assert_refused(beyond, 416, "InvalidPartNumber");
+    }
 }
 
 #[tokio::test]

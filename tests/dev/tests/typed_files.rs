@@ -163,6 +163,7 @@ fn secret_key_file_is_read_however_it_was_saved() {
             "user",
             "create",
             "--standalone",
+            key,
             "--access-key",
             key,
             "--secret-key-file",

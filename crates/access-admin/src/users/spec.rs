@@ -13,7 +13,7 @@ use crate::buckets::QuotaLimits;
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct UserSpec {
-    /// Canonical id; generated if `None`. Required in provisioning files.
+    /// Canonical id. Only that of an account may be `None`, outside provisioning files: it is then generated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
     /// Tenant that the user belongs to, if any.
@@ -60,14 +60,14 @@ impl UserSpec {
         check_secret(self.secret_key.as_deref().unwrap_or_default()).map(drop)
     }
 
-    /// Returns the stored form. A missing id is generated.
+    /// Returns the stored form. A missing id of an account is generated.
     ///
     /// # Errors
     /// `ChangeError::Refused` for an invalid value.
     pub fn account(&self, subject: Subject) -> Result<Account, ChangeError> {
         let id = match (&self.id, subject) {
             (Some(text), _) => parse_id(text)?,
-            (None, Subject::User) => random_id(),
+            (None, Subject::User) => return Err(ChangeError::refused("id is missing")),
             // No leading zero, which programs that read the number as an integer would drop.
             (None, Subject::Account) => {
                 parse_id(&(100_000_000_000 + random::u64() % 900_000_000_000).to_string())?
@@ -128,11 +128,6 @@ pub(super) fn check_secret(text: &str) -> Result<String, ChangeError> {
             "secret_key: must have 8 to 256 characters",
         ))
     }
-}
-
-fn random_id() -> CanonicalId {
-    let id = hex::encode(random::bytes::<32>());
-    CanonicalId::parse(&id).expect("64 hexadecimal digits")
 }
 
 #[cfg(test)]

@@ -33,8 +33,7 @@ pub struct AlertsReport {
 /// Collects the state from the metadata nodes. Needs no leader.
 pub(crate) async fn show(admin: &Admin) -> Result<AlertsReport, ChangeError> {
     let cluster = admin.monitor.status().await;
-    let reason =
-        "no process that can send alerts has responded: it is starting, or runs an earlier release";
+    let reason = "no process that can send alerts has responded: it is starting";
     let status = cluster
         .alerts
         .ok_or_else(|| ChangeError::Unavailable(reason.to_owned()))?;

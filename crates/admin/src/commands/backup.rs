@@ -307,7 +307,7 @@ pub(crate) async fn prune(admin: &Admin, order: PruneOrder) -> Result<(), Change
     repeat_during_election(admin, || admin.manager.call_backup(&call)).await
 }
 
-/// Stores the place that only the record of the last point names. A leader of an earlier release would overwrite that
+/// Stores the place that only the record of the last point names. A leader of the previous release would overwrite that
 /// record at its next destination.
 pub(super) async fn remember_place(manager: &ClusterManager) -> Result<(), ChangeError> {
     let records = WorkRecords::new(manager.meta.clone());

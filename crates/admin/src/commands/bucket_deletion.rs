@@ -65,10 +65,8 @@ pub struct Review {
     /// Users and roles with policies that stay, and may apply to a later bucket of this name.
     pub policy_holders: Vec<String>,
     /// Reason why a policy is expected to refuse the deletion. Only the attempt itself is certain.
-    #[serde(default)]
     pub refusal: Option<String>,
     /// Some of the places at which a policy would stop the deletion, if they have objects.
-    #[serde(default)]
     pub protected_places: Vec<String>,
 }
 

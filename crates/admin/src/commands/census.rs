@@ -20,8 +20,8 @@ use cairn_census::{BucketTotal, GroupScan, Page, Tally, bucket_totals};
 use cairn_cluster_client::{Buckets, QueryError};
 use cairn_types::id::{BlobId, DiskId};
 use cairn_types::name::BucketName;
+use cairn_types::namespace::Refusal;
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::namespace::{DIGEST_VERSION, Refusal};
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -119,18 +119,14 @@ pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, Ch
         None => None,
     };
     let lost = outlook::resolve(manager, &layout, &request.scope.lose).await?;
-    let has_digests = manager.meta.apply_version().await? >= DIGEST_VERSION;
     // A digest has nothing about single buckets or disks.
-    let uses_digests =
-        has_digests && bucket.is_none() && lost.disks.is_empty() && request.list_limit == 0;
+    let uses_digests = bucket.is_none() && lost.disks.is_empty() && request.list_limit == 0;
     let groups = layout.topology().placement_groups.iter();
     let mut count = Count {
         admin,
         bucket: bucket.as_deref(),
         lost_disks: &lost.disks,
         uses_digests,
-        // The console of an older release can continue only one scan.
-        concurrency: if has_digests { CONCURRENCY } else { 1 },
         cursor: Cursor::parse(request.from.as_deref(), groups.map(|group| group.id))?,
         scans: Vec::new(),
         scanned_blobs: 0,
@@ -161,8 +157,6 @@ struct Count<'a> {
     bucket: Option<&'a BucketEntry>,
     lost_disks: &'a [DiskId],
     uses_digests: bool,
-    /// Maximum length of `scans`.
-    concurrency: usize,
     cursor: Cursor,
     scans: Vec<GroupScan>,
     scanned_blobs: u64,
@@ -173,7 +167,7 @@ struct Count<'a> {
 impl Count<'_> {
     /// Takes further placement groups from the cursor, in place of those that are finished.
     async fn begin_groups(&mut self) -> Result<(), QueryError> {
-        let mut starts = self.cursor.take(self.concurrency - self.scans.len());
+        let mut starts = self.cursor.take(CONCURRENCY - self.scans.len());
         if self.uses_digests {
             starts = count_by_digests(self.admin, starts, &mut self.tally).await?;
         }

@@ -41,9 +41,7 @@ pub struct ConvertRequest {
     pub bucket: Option<String>,
     /// Action to take.
     pub action: ConvertAction,
-    /// Profile that the write pool gets before a conversion of all buckets starts. Left out if `None`, because
-    /// earlier releases refuse the field.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Profile that the write pool gets before a conversion of all buckets starts.
     pub profile: Option<String>,
 }
 
@@ -65,7 +63,6 @@ pub struct ConvertReport {
     /// Profile of the write pool, such as `4+2`; empty if there is no write pool yet.
     pub profile: String,
     /// Whether storage classes are mapped to pools, which take the place of the write pool for their objects.
-    #[serde(default)]
     pub has_class_pools: bool,
     /// Finished conversions, oldest first, and then the others in the order in which they run.
     pub conversions: Vec<Conversion>,

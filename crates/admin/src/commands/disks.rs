@@ -89,7 +89,6 @@ pub struct DiskCheck {
     /// Id of the disk that would be replaced.
     pub replaced: Option<String>,
     /// Reason to doubt that the directory is on a disk of its own.
-    #[serde(default)]
     pub warning: Option<String>,
     /// Whether the warning needs the operator's consent, because no two directories share a disk so far.
     #[serde(default)]

@@ -53,7 +53,6 @@ pub struct Explanation {
     /// Condition keys of the request, including those that were assumed.
     pub context: ConditionKeys,
     /// Mistakes in the policies of the caller and of the bucket, each as a sentence.
-    #[serde(default)]
     pub mistakes: Vec<String>,
 }
 

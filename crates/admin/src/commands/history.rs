@@ -3,7 +3,7 @@
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::ConsumerStatus;
 use cairn_census::backup_places::BackupPlaces;
-use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
+use cairn_census::history::{History, PlaceObstacle, PlaceRecord};
 use cairn_census::tiers::{TierInventory, mapped_tiers};
 use cairn_cluster_client::{Buckets, QueryError, Schedule, WorkRecords};
 use cairn_status::inspect::feeds;
@@ -58,7 +58,6 @@ pub struct Promotion {
     /// Description of another copy that was promoted after this one, and that this promotion makes quiet.
     pub displaced: Option<String>,
     /// Time of a fresh mark of the store's original, which may therefore still run, in milliseconds since 1970.
-    #[serde(default)]
     pub original_active_ms: Option<u64>,
 }
 
@@ -166,17 +165,6 @@ fn successor(history: History) -> Option<String> {
             .successor
             .unwrap_or_else(|| "another copy of this store".to_owned()),
     )
-}
-
-/// Promotes a store whose metadata was restored, unless that has happened or the metadata format does not allow it yet.
-pub(super) async fn finish_metadata_restore(admin: &Admin) -> Result<(), ChangeError> {
-    let manager = &admin.manager;
-    let history = History::load(&WorkRecords::new(manager.meta.clone())).await?;
-    let is_waiting = history.cause == Some(Cause::RestoredMetadata) && !history.is_promoted();
-    if is_waiting && manager.meta.apply_version().await? >= QUIET_VERSION {
-        end_quiet(admin).await?;
-    }
-    Ok(())
 }
 
 async fn end_quiet(admin: &Admin) -> Result<(), ChangeError> {

@@ -4,7 +4,7 @@ use cairn_admin_api::ChangeError;
 use cairn_types::namespace::Control;
 use serde::{Deserialize, Serialize};
 
-use super::{Admin, history};
+use super::Admin;
 
 /// Path of the endpoint that returns the [`CollectorSwitch`].
 pub const PATH: &str = "/admin/v1/collector";
@@ -36,10 +36,6 @@ pub(crate) async fn switch(
 ) -> Result<CollectorSwitch, ChangeError> {
     let before = show(admin).await?;
     if before.is_on != wanted.is_on {
-        // Scripts for earlier releases end a restore of the metadata with this switch.
-        if wanted.is_on && before.is_quiet {
-            history::finish_metadata_restore(admin).await?;
-        }
         let control = Control::CollectorOff(!wanted.is_on);
         admin.manager.set_control(control).await?;
         tracing::info!(is_on = wanted.is_on, "switched the orphan collector");

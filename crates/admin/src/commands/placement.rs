@@ -40,10 +40,8 @@ pub struct Placement {
     /// Members in the order of their shards.
     pub members: Vec<Member>,
     /// Whether the group gets no new objects, and is removed once it is empty.
-    #[serde(default)]
     pub is_retiring: bool,
     /// Whether the group is so large that new objects go to others.
-    #[serde(default)]
     pub is_filled: bool,
 }
 

@@ -85,7 +85,6 @@ pub struct DiskShare {
     /// Bytes in shards that have not been removed; `None` if the disk is not in service.
     pub live_bytes: Option<u64>,
     /// Class of the disk; empty for the default class. Data is balanced only within a class.
-    #[serde(default)]
     pub class: String,
 }
 

@@ -49,8 +49,8 @@ pub struct Resync {
     /// Whether versions that are replicas are copied too.
     #[serde(default)]
     pub replicas: bool,
-    /// Whether the copies that the destination cannot check itself are downloaded. Earlier releases reject the field.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// Whether the copies that the destination cannot check itself are downloaded.
+    #[serde(default)]
     pub content: bool,
 }
 

@@ -61,13 +61,11 @@ pub struct KeptRequests {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct GatewayRequest {
     /// Name of the gateway; empty on one server.
-    #[serde(default)]
     pub gateway: String,
     /// Request with its phases.
     #[serde(flatten)]
     pub request: TracedRequest,
     /// Slowest disk as `node:path`, or as its directory on one server. Its id stands in for an unknown path.
-    #[serde(default)]
     pub slowest_disk_name: Option<String>,
 }
 

@@ -50,7 +50,6 @@ pub struct ScrubStatus {
     /// All metadata nodes.
     pub metadata: Vec<MetaScrub>,
     /// Cold tiers that are in use.
-    #[serde(default)]
     pub tiers: Vec<TierScrub>,
 }
 
@@ -74,7 +73,7 @@ pub enum ScrubActivity {
     Running,
     /// The next pass has not begun.
     Idle,
-    /// The disk is in memory, or its node has an earlier release.
+    /// The disk is in memory.
     Off,
     /// The disk has failed or is gone, or its node does not reply.
     Unreachable,
@@ -103,7 +102,6 @@ pub struct DiskScrub {
     /// Cells that are known to be damaged and are not repaired yet.
     pub damaged_cells: u64,
     /// Whether damage has called for a pass that has not ended.
-    #[serde(default)]
     pub is_unconfirmed: bool,
     /// End of the last complete pass, since 1970.
     pub last_finished_ms: Option<u64>,

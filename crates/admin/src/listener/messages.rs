@@ -85,7 +85,6 @@ pub(super) fn error_response(code: ErrorCode, reason: &str) -> Response<Full<Byt
 
 /// Returns the error for an endpoint that is not open yet.
 pub(super) fn starting() -> ErrorResponse {
-    // Clients of earlier releases compare this text.
     ErrorResponse::new(ErrorCode::Starting, "starting")
 }
 
@@ -155,7 +154,6 @@ pub(super) fn with_type(
 
 #[cfg(test)]
 mod tests {
-    use cairn_admin_api::ChangeError;
     use cairn_admin_api::bodies::json_of;
     use cairn_admin_api::peer::{CommandError, check_ready};
     use cairn_admin_api::status::{DiskStatus, FindingKind, example};
@@ -203,16 +201,6 @@ mod tests {
             let error = received(error_response(code, "reason")).await.unwrap_err();
 
             assert_eq!(error.code(), Some(code));
-        }
-    }
-
-    #[tokio::test]
-    async fn clients_of_earlier_releases_still_find_their_texts() {
-        for error in [starting(), ChangeError::NeedsGateway.into()] {
-            let mut reply = response(Err(error.clone()));
-            reply.headers_mut().remove(ErrorCode::HEADER);
-
-            assert_eq!(received(reply).await.unwrap_err().code(), Some(error.code));
         }
     }
 

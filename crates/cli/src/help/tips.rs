@@ -3,9 +3,9 @@
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Command, Subcommand};
+use clap::{Args, Command, Subcommand};
 
-use crate::arguments::{AdminCommand, released};
+use crate::arguments::{AdminCommand, TargetArguments};
 
 /// Commands of `mc`, `mc admin` and the AWS CLI, and other guesses, each with its counterpart. The first match counts.
 #[rustfmt::skip]
@@ -77,14 +77,8 @@ pub(crate) fn with_tips(mut error: clap::Error, words: &[OsString]) -> clap::Err
 
 /// Returns the command that was probably meant.
 fn intended_command(words: &[OsString]) -> Option<String> {
-    let mut words = words.to_vec();
     let lacks_admin = words.get(1)? != "admin";
-    if lacks_admin {
-        words.insert(1, "admin".into());
-        words = released::translate(words);
-    }
-    let plain = released::plain_words(&words).into_iter().skip(1);
-    let typed: Vec<&str> = plain.map(|(_, word)| word).collect();
+    let typed = plain_words(words.get(if lacks_admin { 1 } else { 2 }..)?);
     if let Some((_, intended)) = HABITS.iter().find(|(habit, _)| typed.starts_with(habit)) {
         return Some(format!("cairn {intended}"));
     }
@@ -102,6 +96,26 @@ fn intended_command(words: &[OsString]) -> Option<String> {
     let alone = alone.filter(|name| lacks_admin || *name != first);
     let intended = with_verb.or_else(|| alone.map(str::to_owned))?;
     Some(format!("cairn admin {intended}"))
+}
+
+/// Returns the words without options, and without the values of the options that may stand before a subcommand.
+fn plain_words(words: &[OsString]) -> Vec<&str> {
+    let common = TargetArguments::augment_args(Command::new("admin"));
+    let takes_value = |name: &str| {
+        let mut options = common.get_arguments();
+        options.any(|option| option.get_long() == Some(name) && option.get_action().takes_values())
+    };
+    let mut plain = Vec::new();
+    let mut rest = words.iter();
+    while let Some(word) = rest.next() {
+        let word = word.to_str().unwrap_or_default();
+        if !word.starts_with('-') {
+            plain.push(word);
+        } else if word.strip_prefix("--").is_some_and(takes_value) {
+            rest.next();
+        }
+    }
+    plain
 }
 
 /// Finds a subcommand of `cairn admin` by its singular or its plural.
@@ -149,6 +163,8 @@ mod tests {
             ("cairn admin node show meta-1", "admin node list"),
             ("cairn admin events list", "admin events status"),
             ("cairn admin backup run", "admin backup now"),
+            ("cairn admin remove-node meta-1", "admin node remove"),
+            ("cairn admin user add bob", "admin user create"),
             ("cairn admin buckets", "admin bucket"),
             ("cairn admin alert test", "admin alerts test"),
             ("cairn admin list users", "admin user list"),

@@ -6,7 +6,6 @@ use cairn_admin_api::status::findings_markdown;
 use clap::{Arg, ArgAction, Command, CommandFactory, ValueEnum};
 
 use crate::arguments::Arguments;
-use crate::arguments::released::SPELLINGS;
 use crate::help::GROUPS;
 
 /// Generated part of a page in the manual's reference.
@@ -40,7 +39,7 @@ fn settings() -> String {
     text
 }
 
-/// Formats a table for each group of commands, and one for the released spellings.
+/// Formats a table for each group of commands.
 fn commands() -> String {
     let cairn = Arguments::command();
     let (admin, others): (Vec<&Command>, Vec<&Command>) = cairn
@@ -53,11 +52,6 @@ fn commands() -> String {
             .filter_map(|name| admin.first()?.find_subcommand(name))
             .collect();
         text.push_str(&section(heading, "cairn admin", &members));
-    }
-    text.push_str("## Other spellings\n\n| after `cairn admin` | means |\n|---|---|\n");
-    for (released, present) in SPELLINGS {
-        // Writing to a string cannot fail.
-        let _ = writeln!(text, "| `{released}` | `{present}` |");
     }
     text
 }

@@ -13,7 +13,7 @@ use std::fmt;
 use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
-use cairn_access_admin::buckets::{Bucket, Limit, QuotaEdit, QuotaLimits, ROOT_NAME};
+use cairn_access_admin::buckets::{Bucket, QuotaEdit, ROOT_NAME};
 use cairn_admin::feeds::limits::{EDIT_PATH, FeedEdit, FeedStatus};
 use cairn_admin::listener::api;
 use cairn_admin::usage::{BUCKET_PATH, BucketUsage, UsageRequest};
@@ -195,20 +195,14 @@ pub(super) fn run(cli: &Cli, command: Option<&BucketCommand>) -> Result<ExitCode
 
 fn quota(cli: &Cli, name: &str, limits: &QuotaArguments) -> Result<()> {
     let changes = limits.edit();
-    let mut edit = QuotaEdit {
+    let edit = QuotaEdit {
         bucket: name.to_owned(),
         bytes: changes.bytes,
         objects: changes.objects,
-        // Servers of older releases reject this field, so `--clear` sends it only if there is a rate.
-        requests_per_second: changes.requests_per_second.filter(|_| !limits.clear),
+        requests_per_second: changes.requests_per_second,
         bytes_per_second: changes.bytes_per_second,
     };
-    let mut bucket: Bucket = request(cli.api.post(api::EDIT_QUOTA, &edit))?;
-    if limits.clear && bucket.quota != QuotaLimits::default() {
-        edit.requests_per_second = changes.requests_per_second;
-        edit.bytes_per_second = bucket.quota.bytes_per_second.and(Some(Limit { max: None }));
-        bucket = request(cli.api.post(api::EDIT_QUOTA, &edit))?;
-    }
+    let bucket: Bucket = request(cli.api.post(api::EDIT_QUOTA, &edit))?;
     cli.print(&bucket, || buckets_table(std::slice::from_ref(&bucket)))
 }
 

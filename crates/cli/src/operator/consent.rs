@@ -30,7 +30,8 @@ impl Consent {
     }
 
     /// Calls `attempt` without consent. If the server lists consequences, shows them, and calls it again once the
-    /// operator agrees, or at once with `--yes`. So a server of an earlier release never gets the unknown field.
+    /// operator agrees, or at once with `--yes`. So during an upgrade, a server of the previous release never gets
+    /// the unknown field.
     pub(super) fn send<T>(
         self,
         mut attempt: impl FnMut(bool) -> Result<Result<T, CommandError>>,

@@ -9,7 +9,6 @@ use clap::Subcommand;
 use super::status::tables::nodes_text;
 use super::{Cli, change, drain, fetch, stop};
 use crate::arguments::TargetArguments;
-use crate::target::one_process;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
@@ -67,16 +66,7 @@ pub(super) fn run(
         }
         NodeCommand::Drain(nodes) => return drain::drain(cli, nodes),
         NodeCommand::Remove(node) => return drain::remove_node(cli, node),
-        NodeCommand::PrepareStop(stop) => {
-            let api = one_process(target)?;
-            return stop::run(
-                &Cli {
-                    api,
-                    json: cli.json,
-                },
-                stop,
-            );
-        }
+        NodeCommand::PrepareStop(stop) => return stop::run(target, cli.json, stop),
         NodeCommand::UpgradeWithout { name } => {
             let node = name.clone();
             change(cli, api::UPGRADE_WITHOUT, &NodeReference { node })?;

@@ -8,7 +8,6 @@ use cairn_admin_api::printable;
 use cairn_provisioning::api::{APPLY_PATH, ApplyRequest, BARRIER_PATH, CHECK_PATH, PREVIEW_PATH};
 use cairn_provisioning::{Effect, EntryPreview, Plan, Provisioned};
 use cairn_s3::dialect::Dialect;
-use http::StatusCode;
 use serde::Serialize;
 
 use super::consent::Consent;
@@ -43,15 +42,11 @@ pub(super) fn run(cli: &Cli, file: &Path, consent: Consent) -> Result<()> {
     }
     let previews = block_on(check_and_preview(cli, &plan))??;
     if consent.dry_run {
-        let previews = previews.context(
-            "the server runs an earlier release, which has no dry run: upgrade it first",
-        )?;
         return cli.print(&previews, || {
             let lines: String = previews.iter().map(preview_text).collect();
             lines + "nothing was changed: run the command without --dry-run to apply the file"
         });
     }
-    let previews = previews.unwrap_or_default();
     let harmful = previews.iter().filter(|preview| !preview.losses.is_empty());
     let losses: String = harmful.map(preview_text).collect();
     if !losses.is_empty() {
@@ -72,26 +67,19 @@ pub(super) fn run(cli: &Cli, file: &Path, consent: Consent) -> Result<()> {
     cli.print(&applied, text)
 }
 
-/// Fails if the cluster rejects an entry. Returns `None` if the server runs an earlier release, which has no preview.
-async fn check_and_preview(cli: &Cli, plan: &Plan) -> Result<Option<Vec<EntryPreview>>> {
+/// Fails if the cluster rejects an entry.
+async fn check_and_preview(cli: &Cli, plan: &Plan) -> Result<Vec<EntryPreview>> {
     let entries = &plan.declarations;
-    match unless_unknown_path(cli.api.post(CHECK_PATH, entries).await)? {
-        Some(None) => unless_unknown_path(cli.api.post(PREVIEW_PATH, entries).await),
-        Some(Some(rejection)) => bail!(plan.describe(&rejection)),
-        None => bail!(
-            "the server runs an earlier release, which cannot check the file: upgrade it first"
-        ),
+    if let Some(rejection) = without_change(cli.api.post(CHECK_PATH, entries).await)? {
+        bail!(plan.describe(&rejection));
     }
+    without_change(cli.api.post(PREVIEW_PATH, entries).await)
 }
 
-/// Converts the response of an endpoint that changes nothing; `None` if the server does not have that endpoint.
-fn unless_unknown_path<T>(response: Result<T, CommandError>) -> Result<Option<T>> {
+/// Converts the response of an endpoint that changes nothing.
+fn without_change<T>(response: Result<T, CommandError>) -> Result<T> {
     match response {
-        Ok(value) => Ok(Some(value)),
-        Err(CommandError::Refused {
-            status: StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED,
-            ..
-        }) => Ok(None),
+        Ok(value) => Ok(value),
         Err(CommandError::Unknown { url, reason }) => {
             bail!("no response from {url} ({reason}): nothing was changed");
         }
@@ -124,18 +112,10 @@ fn apply(
         let changes = preview.map_or_default(|preview| preview.changes);
         applied.push(AppliedEntry { result, changes });
     }
-    if applied.iter().any(|entry| entry.result.needs_barrier()) {
-        match block_on(cli.api.get(BARRIER_PATH))? {
-            // A server of an earlier release has no barrier.
-            Ok(())
-            | Err(CommandError::Refused {
-                status: StatusCode::NOT_FOUND,
-                ..
-            }) => {}
-            Err(error) => bail!(
-                "all entries are applied, but may take two seconds to reach all gateways: {error}"
-            ),
-        }
+    if applied.iter().any(|entry| entry.result.needs_barrier())
+        && let Err(error) = block_on(cli.api.get::<()>(BARRIER_PATH))?
+    {
+        bail!("all entries are applied, but may take two seconds to reach all gateways: {error}");
     }
     Ok(())
 }

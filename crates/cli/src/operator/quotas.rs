@@ -30,18 +30,17 @@ pub(crate) struct QuotaArguments {
     bytes_per_second: Option<Limit<NonZeroU64>>,
     /// Remove all limits.
     #[arg(long, conflicts_with_all = ["bytes", "objects", "requests_per_second", "bytes_per_second"])]
-    pub(super) clear: bool,
+    clear: bool,
 }
 
 impl QuotaArguments {
-    /// Returns the typed changes. Servers of older releases reject the limit on bytes per second, so `--clear` leaves
-    /// it to a second request, for a quota that has one.
+    /// Returns the typed changes.
     pub(super) fn edit(&self) -> LimitsEdit {
         LimitsEdit {
             bytes: self.or_removal(self.bytes),
             objects: self.or_removal(self.objects),
             requests_per_second: self.or_removal(self.requests_per_second),
-            bytes_per_second: self.bytes_per_second,
+            bytes_per_second: self.or_removal(self.bytes_per_second),
         }
     }
 
@@ -52,16 +51,12 @@ impl QuotaArguments {
 
 /// Changes the quota of an account or a user, and prints it with the usage.
 pub(super) fn run(cli: &Cli, subject: Subject, name: &str, limits: &QuotaArguments) -> Result<()> {
-    let mut edit = OwnerQuotaEdit {
+    let edit = OwnerQuotaEdit {
         subject,
         name: name.to_owned(),
         limits: limits.edit(),
     };
-    let mut quota: OwnerQuota = request(cli.api.post(EDIT_PATH, &edit))?;
-    if limits.clear && quota.quota.bytes_per_second.is_some() {
-        edit.limits.bytes_per_second = Some(Limit { max: None });
-        quota = request(cli.api.post(EDIT_PATH, &edit))?;
-    }
+    let quota: OwnerQuota = request(cli.api.post(EDIT_PATH, &edit))?;
     if let Some(manager) = &quota.manager
         && *limits != QuotaArguments::default()
     {

@@ -9,7 +9,6 @@ use cairn_status::monitor::history::{Capacity, MetaCapacity};
 use cairn_status::monitor::trend::Trend;
 use cairn_types::storage_class::disk_class_name;
 use clap::Subcommand;
-use http::StatusCode;
 
 use super::{Cli, request};
 use crate::text::Table;
@@ -40,14 +39,7 @@ async fn read_placement(cli: &Cli) -> Result<Vec<Placement>, CommandError> {
     let mut groups = Vec::new();
     let mut next = Some(0_u32);
     while let Some(from) = next {
-        let page: PlacementPage = match cli.api.post(placement::PAGE_PATH, &from).await {
-            // Servers of earlier releases return the list only as a whole.
-            Err(CommandError::Refused {
-                status: StatusCode::METHOD_NOT_ALLOWED | StatusCode::NOT_FOUND,
-                ..
-            }) => return cli.api.get(placement::PATH).await,
-            page => page?,
-        };
+        let page: PlacementPage = cli.api.post(placement::PAGE_PATH, &from).await?;
         groups.extend(page.groups);
         next = page.next;
     }

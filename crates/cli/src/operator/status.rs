@@ -453,12 +453,12 @@ mod tests {
         status.disks = vec![status.disks[0].clone(); 500];
         status.findings = vec![FindingKind::DiskOutOfService.about_store("broken"); 500];
         let text = status.text();
-        assert!(text.lines().count() <= 30, "{text}");
+        assert!(text.lines().count() <= 40, "{text}");
         let manual = "\n    Manual: reference/findings.md#disk-out-of-service\n";
         assert_eq!(text.matches(manual).count(), 1, "{text}");
         assert!(text.contains("\n  496 more of the kind disk-out-of-service (see --all)\n"));
         let full = FullStatus(&status).to_string();
-        assert_eq!(full.matches("\n  broken").count(), 500);
+        assert_eq!(full.matches("\n  Broken").count(), 500);
         assert_eq!(full.matches("a sync failed").count(), 500);
     }
 }

@@ -11,10 +11,11 @@ use cairn_admin::listener::stop::{
 use cairn_admin_api::ErrorCode;
 use cairn_admin_api::peer::CommandError;
 use clap::Args;
-use http::{Method, StatusCode};
+use http::Method;
 
 use super::{Cli, EXIT_PROBLEMS, block_on, report_line};
-use crate::arguments::parse_duration;
+use crate::arguments::{TargetArguments, parse_duration};
+use crate::target::one_process;
 
 /// Interval at which the progress is requested.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -36,7 +37,13 @@ pub(crate) struct StopArguments {
 }
 
 /// Prepares the process for its stop and waits until it is prepared, or cancels the preparation.
-pub(super) fn run(cli: &Cli, arguments: &StopArguments) -> Result<ExitCode> {
+pub(super) fn run(
+    target: &TargetArguments,
+    json: bool,
+    arguments: &StopArguments,
+) -> Result<ExitCode> {
+    let api = one_process(target)?;
+    let cli = &Cli { api, json };
     let status = if arguments.cancel {
         let cancel = async || cli.api.call(Method::POST, CANCEL_STOP, Bytes::new()).await;
         block_on(send(cancel))??
@@ -84,13 +91,6 @@ async fn send(request: impl AsyncFn() -> Result<StopStatus, CommandError>) -> Re
         match request().await {
             Err(CommandError::Unreachable { .. } | CommandError::Unknown { .. })
                 if attempt < ATTEMPTS => {}
-            Err(CommandError::Refused {
-                status: StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED,
-                ..
-            }) => bail!(
-                "the server runs an earlier release, which cannot prepare its stop: check that the other nodes are up, \
-                 and send SIGTERM"
-            ),
             // Only `cairn dev` responds like this, because it accepts no signed request during its start.
             Err(error) if error.code() == Some(ErrorCode::Starting) => {
                 return Ok(StopStatus {

@@ -1,8 +1,6 @@
 //! `cairn admin user`.
 
-use std::io::{self, IsTerminal};
-
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use cairn_access_admin::users::{
     Key, NewKey, Subject, Terms, User, UserChangeResult, UserEdit, UserSpec,
 };
@@ -15,7 +13,7 @@ use serde::Serialize;
 
 use super::access_keys::KeyArguments;
 use super::quotas::{self, QuotaArguments};
-use super::{Cli, report_line, request};
+use super::{Cli, request};
 use crate::arguments::parse_boolean;
 use crate::text::Table;
 
@@ -32,8 +30,8 @@ pub(crate) enum UserCommand {
     /// Create a user with an access key. The secret key is shown only once.
     ///
     /// An ordinary user has no rights until `cairn admin grant` or a policy gives some. `grant` also creates a missing
-    /// user. With --standalone, and under the spelling `user add`, the user can create buckets at once, and store in
-    /// them until `cairn admin user quota` sets a limit.
+    /// user. With --standalone, the user can create buckets at once, and store in them until
+    /// `cairn admin user quota` sets a limit.
     Create(CreateArguments),
     /// Change a user. Only the given options change.
     Set {
@@ -74,12 +72,11 @@ pub(crate) enum UserCommand {
 #[derive(Debug, Args)]
 pub(crate) struct CreateArguments {
     /// Name of the user.
-    #[arg(value_name = "USER", required_unless_present = "standalone")]
-    id: Option<String>,
+    #[arg(value_name = "USER")]
+    id: String,
     #[command(flatten)]
     key: KeyArguments,
-    /// Create a standalone user, who may create buckets and owns them. The name is its canonical id [default: 64
-    /// random hexadecimal digits].
+    /// Create a standalone user, who may create buckets and owns them. The name is its canonical id.
     #[arg(long)]
     standalone: bool,
     /// Display name of a standalone user [default: the id].
@@ -108,10 +105,8 @@ pub(super) fn run(cli: &Cli, command: Option<&UserCommand>) -> Result<()> {
             cli.print(&user, || users_table(std::slice::from_ref(&user)))
         }
         UserCommand::Quota { id, limits } => quotas::run(cli, Subject::User, id, limits),
-        UserCommand::Create(user) => match user.id.as_ref().filter(|_| !user.standalone) {
-            Some(name) => create(cli, name, &user.key),
-            None => create_standalone(cli, user),
-        },
+        UserCommand::Create(user) if user.standalone => create_standalone(cli, user),
+        UserCommand::Create(user) => create(cli, &user.id, &user.key),
         UserCommand::Set {
             id,
             display_name,
@@ -151,11 +146,8 @@ fn create(cli: &Cli, name: &str, key: &KeyArguments) -> Result<()> {
 }
 
 fn create_standalone(cli: &Cli, user: &CreateArguments) -> Result<()> {
-    if user.id.is_none() && user.display_name.is_none() && !cli.json {
-        question_missing_name()?;
-    }
     let spec = UserSpec {
-        id: user.id.clone(),
+        id: Some(user.id.clone()),
         tenant: user.tenant.clone(),
         display_name: user.display_name.clone(),
         email: user.email.clone(),
@@ -172,19 +164,6 @@ fn create_standalone(cli: &Cli, user: &CreateArguments) -> Result<()> {
             operand(&created.id)
         )
     })
-}
-
-/// Refuses a nameless user at a terminal, where a person has forgotten the name. Elsewhere it only warns, because
-/// scripts may rely on a random id.
-fn question_missing_name() -> Result<()> {
-    let advice = "name the user, as in `cairn admin user create --standalone alice`; to give a person a bucket, see `cairn admin grant --help`";
-    if io::stdout().is_terminal() {
-        bail!(advice);
-    }
-    report_line(&format!(
-        "cairn: warning: this user gets a random name; if that was not meant, remove it with `cairn admin user delete`, and {advice}"
-    ));
-    Ok(())
 }
 
 pub(super) fn find(cli: &Cli, id: &str) -> Result<User> {

@@ -17,7 +17,7 @@ use cairn_types::replication::{Replica, VersionOrigin};
 use http::Method;
 
 use super::imported_state;
-use crate::attributes::{Attributes, content_len, read_document, text};
+use crate::attributes::{Attributes, content_len, read_document};
 use crate::error::is_temporary;
 use crate::proof::{allow_mismatch, is_etag_of};
 use crate::source::Source;
@@ -300,22 +300,13 @@ impl Source {
         if let Ok(response) = self.client.download(request).await
             && content_len(response.headers()) != version.len
         {
-            // Only an earlier release of Cairn takes `partNumber` for the number of a part instead of its position.
-            // Its gaps are kept, so that its clients still find the parts above the count.
-            let keeps_gaps = text(response.headers(), "server") == Some("Cairn");
             let reply = read_document(response.into_body()).await?;
             let parts = reply
                 .document
                 .find_all(&["Part"])
                 .into_iter()
                 .zip(1..=PARTS_MAX)
-                .filter_map(|(part, position)| {
-                    let number = part.find("PartNumber")?.parse().ok()?;
-                    Some((
-                        if keeps_gaps { number } else { position },
-                        part.find("Size")?.parse().ok()?,
-                    ))
-                });
+                .filter_map(|(part, position)| Some((position, part.find("Size")?.parse().ok()?)));
             if let Some(layout) = layout_of(version, parts) {
                 return Ok(Some(layout));
             }

@@ -256,7 +256,7 @@ fn value(request: &Request<'_>, name: &'static str) -> Result<Option<HeaderValue
 /// number 1.
 ///
 /// `number` is the position of the part, because clients request 1 to `x-amz-mp-parts-count` also if the upload skipped
-/// numbers. Above that count, it is the number under which the part was uploaded, as in earlier releases.
+/// numbers.
 fn plan_part(number: u16, object: &ObjectVersion, out_of_range: Code) -> Result<ReadPlan, S3Error> {
     let not_satisfiable =
         || S3Error::new(out_of_range).detail("PartNumberRequested", number.to_string());

@@ -241,7 +241,7 @@ fn read_plan_follows_the_conditions() {
 }
 
 #[test]
-fn read_plan_follows_the_position_of_a_part_and_beyond_the_count_its_number() {
+fn read_plan_follows_the_position_of_a_part() {
     let range = |start, len| ByteRange { start, len };
     let spans = [10, 0, 5].iter().zip([2, 3, 5]);
     let spans = spans.map(|(len, number)| PartSpan { number, len: *len });
@@ -262,8 +262,7 @@ fn read_plan_follows_the_position_of_a_part_and_beyond_the_count_its_number() {
         ("2", part(None)),
         ("3", part(Some(range(10, 5)))),
         ("4", Err(Code::InvalidPartNumber)),
-        ("5", part(Some(range(10, 5)))),
-        ("6", Err(Code::InvalidPartNumber)),
+        ("5", Err(Code::InvalidPartNumber)),
         ("0", Err(Code::InvalidArgument)),
         ("10001", Err(Code::InvalidArgument)),
         ("-1", Err(Code::InvalidArgument)),

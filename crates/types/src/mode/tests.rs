@@ -44,6 +44,7 @@ const TABLE: &[Row] = table! {
         accepts_any_location
         creates_buckets_from_directories
         runs_localstack_scripts
+        holds_admin_requests_during_start
         prints_banner_as_minio
         serves_minio_api_by_default
         rejects_minio_metrics_paths

@@ -100,6 +100,20 @@ fn caller_of_rustfs_can_connect_while_the_store_is_opened() {
 }
 
 #[test]
+fn admin_request_waits_for_the_buckets() {
+    let (_scratch, options) = one_disk();
+    let variables = [("RUSTFS_REGION", "us-east-1"), ("DEFAULT_BUCKETS", "one")];
+    let options = with_variables(options, &variables);
+    let server = Server::spawn(&options).unwrap();
+    let is_open = wait::until(TIMEOUT, || TcpStream::connect(options.console).is_ok());
+    assert!(is_open, "{}", server.log());
+
+    let listed = server.admin(&["bucket", "list", "--json"]);
+
+    assert!(listed.stdout.contains("\"one\""), "{}", listed.stderr);
+}
+
+#[test]
 fn scripts_run_in_order_before_the_server_is_ready() {
     let first = "echo \"$AWS_ENDPOINT_URL $AWS_ACCESS_KEY_ID $AWS_SECRET_ACCESS_KEY $AWS_REGION\" > first\n\
         echo noise\nfor _ in $(seq 3000); do [ -e continue ] && break; sleep 0.01; done";

@@ -50,7 +50,7 @@ fn restored_store_sends_nothing_until_it_is_promoted() {
         "{status}"
     );
     assert!(trial.admin(&["backup", "now"]).stderr.contains("--real"));
-    // Only after a restore of the metadata does this switch promote.
+    // This switch does not promote.
     run(&trial, "collector off", 0);
     assert_eq!(run(&trial, "collector on", 0)["is_quiet"], true);
     let planned = run(&trial, "promote --dry-run", 0);

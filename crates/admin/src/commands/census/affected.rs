@@ -44,7 +44,6 @@ pub struct AffectedBlob {
     /// Whether enough shards are left to read the blob.
     pub is_readable: bool,
     /// Whether an operator has given up the unreadable blob.
-    #[serde(default)]
     pub is_given_up: bool,
     /// Shards that are not whole.
     pub shards: Vec<MissingShard>,

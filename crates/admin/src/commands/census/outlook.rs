@@ -25,16 +25,12 @@ pub const PATH: &str = "/admin/v1/what-if";
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outlook {
     /// Losses that the cluster survives now.
-    #[serde(default)]
     pub survives: Option<Survival>,
     /// Whether the loss is survived, but that of one more disk may not be.
-    #[serde(default)]
     pub leaves_no_redundancy: bool,
     /// Directories of a single server that are assumed to be lost.
-    #[serde(default)]
     pub lost_directories: Vec<String>,
     /// Other directories of `cairn serve` on the physical disks of those. They are not assumed to be lost.
-    #[serde(default)]
     pub sharing_directories: Vec<String>,
     /// Ids of the disks that are assumed to be lost.
     pub lost_disks: Vec<String>,
@@ -45,7 +41,6 @@ pub struct Outlook {
     /// Redundancy of new objects.
     pub writes: Writes,
     /// Redundancy of new objects of each storage class that is mapped to a pool.
-    #[serde(default)]
     pub class_writes: BTreeMap<String, Writes>,
     /// Reason why some member would get no new disk, with what to add; `None` if all would get one.
     pub no_place: Option<String>,
@@ -53,7 +48,6 @@ pub struct Outlook {
     pub repair_bytes_per_second: Option<u64>,
     /// Rate of the rebuild after this loss; `None` if nothing was measured. Without a place to repair to, each
     /// lost disk is assumed to be replaced.
-    #[serde(default)]
     pub expected_rate: Option<ExpectedRate>,
 }
 

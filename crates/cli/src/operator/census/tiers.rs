@@ -2,10 +2,8 @@
 
 use anyhow::Result;
 use cairn_admin::census::tiers::{ComparisonRequest, ComparisonState, PATH};
-use cairn_admin_api::peer::CommandError;
 use cairn_admin_api::units::{Size, counted};
 use cairn_census::tiers::TierCounts;
-use http::StatusCode;
 
 use crate::operator::Cli;
 use crate::operator::progress::{Progress, Unit};
@@ -15,14 +13,7 @@ use crate::operator::steps::Driver;
 pub(super) fn compare(cli: &Cli) -> Result<Vec<TierCounts>> {
     let mut request = ComparisonRequest::default();
     let step = async || {
-        let state = match cli.api.post(PATH, &request).await {
-            // Servers of earlier releases compare no tiers.
-            Err(CommandError::Refused {
-                status: StatusCode::METHOD_NOT_ALLOWED | StatusCode::NOT_FOUND,
-                ..
-            }) => ComparisonState::Finished(Vec::new()),
-            state => state?,
-        };
+        let state = cli.api.post(PATH, &request).await?;
         if let ComparisonState::Pending(number) = state {
             request.number = Some(number);
         }

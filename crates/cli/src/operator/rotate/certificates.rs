@@ -155,8 +155,7 @@ fn install(authority: &Authority, recipient: &Recipient, days: u64) -> Result<u6
 /// Fails unless every running process has loaded one of the certificates `ids`.
 fn require_loaded(status: &ClusterStatus, ids: &BTreeSet<String>) -> Result<()> {
     let certificates = status.certificates.as_ref();
-    let certificates =
-        certificates.context("not all processes are known yet, or they run an earlier release")?;
+    let certificates = certificates.context("not all processes are known yet")?;
     for node in status
         .nodes
         .iter()
@@ -174,9 +173,7 @@ fn require_loaded(status: &ClusterStatus, ids: &BTreeSet<String>) -> Result<()> 
         match id {
             Some(id) if ids.contains(id) => {}
             Some(_) => bail!("{role} {process} has not loaded its new certificate yet"),
-            None => bail!(
-                "{role} {process} reports no certificate: it uses no TLS, or runs an earlier release"
-            ),
+            None => bail!("{role} {process} reports no certificate: it uses no TLS"),
         }
     }
     Ok(())

@@ -28,12 +28,6 @@ pub(super) fn write_problems(
     }
     writeln!(f, "problems:")?;
     let mut problems = shown(status, detail, false);
-    // Servers of earlier releases send no findings.
-    if problems.is_empty() {
-        for problem in &status.problems {
-            writeln!(f, "  {problem}")?;
-        }
-    }
     problems.sort_by_cached_key(|problem| status.advice(problem).known_rank());
     let (first, rest) = shorten(problems, detail);
     for same_kind in first.chunk_by(|problem, next| problem.kind == next.kind) {
@@ -95,10 +89,7 @@ fn write_problem(
     problem: &Finding,
     detail: Detail,
 ) -> fmt::Result {
-    // A server of an earlier release has the cure only in the message.
-    let Some(advice) = &problem.advice else {
-        return writeln!(f, "  {}", with_time(&problem.message, problem));
-    };
+    let advice = status.advice(problem);
     let cause = advice.cause.trim_end_matches('.');
     writeln!(f, "  {}", with_time(cause, problem))?;
     writeln!(f, "    {}", advice.consequence)?;
@@ -135,9 +126,7 @@ fn write_manual(f: &mut fmt::Formatter<'_>, indent: &str, same_kind: &[&Finding]
 
 /// Returns the warnings or the problems that get lines of their own.
 fn shown(status: &ClusterStatus, detail: Detail, are_warnings: bool) -> Vec<&Finding> {
-    let is_folded = |finding: &Finding| {
-        detail == Detail::Short && finding.advice.is_some() && status.is_effect(finding)
-    };
+    let is_folded = |finding: &Finding| detail == Detail::Short && status.is_effect(finding);
     let findings = status.findings.iter();
     findings
         .filter(|finding| finding.warning == are_warnings && !is_folded(finding))

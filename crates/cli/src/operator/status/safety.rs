@@ -80,12 +80,7 @@ pub(super) fn master_key_line(server: &ServerStatus) -> String {
 
 /// Describes the backup of everything; `None` if a cluster does not report whether it has one.
 pub(super) fn backup_line(status: &ClusterStatus) -> Option<String> {
-    // A server of an earlier release reports only the copy.
-    let of_server = status
-        .server
-        .as_ref()
-        .and_then(|server| server.backup.as_ref());
-    let Some(backup) = status.full_backup.as_ref().or(of_server) else {
+    let Some(backup) = &status.full_backup else {
         let reason = match status.server {
             Some(_) => "because backup.destination is not set".to_owned(),
             None => format!(

@@ -347,8 +347,7 @@ fn select_range(range: &str, len: usize) -> Selection {
     }
 }
 
-/// An object that was not uploaded in parts counts as its own part 1. A number above the count of parts is that of
-/// the upload.
+/// An object that was not uploaded in parts counts as its own part 1.
 fn select_part(number: u16, object: &Object) -> Selection {
     if object.parts.is_empty() {
         return match number {
@@ -357,8 +356,7 @@ fn select_part(number: u16, object: &Object) -> Selection {
             _ => Selection::Refused(INVALID_PART_NUMBER),
         };
     }
-    let by_position = object.parts.get(usize::from(number) - 1);
-    let part = by_position.or_else(|| object.parts.iter().find(|part| part.number == number));
+    let part = object.parts.get(usize::from(number) - 1);
     part.map_or(Selection::Refused(INVALID_PART_NUMBER), |part| {
         Selection::Bytes(part.bytes.clone())
     })
