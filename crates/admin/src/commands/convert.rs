@@ -130,7 +130,7 @@ async fn select_profile(admin: &Admin, profile: Profile) -> Result<(), ChangeErr
         }
         None => {
             return Err(ChangeError::refused(
-                "a metadata node has not reported its settings: finish the upgrade, or repeat the command in 10 seconds",
+                "a metadata node has not reported its settings: repeat the command in 10 seconds",
             ));
         }
     }

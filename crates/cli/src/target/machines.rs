@@ -62,8 +62,8 @@ pub(super) fn of_directory(directory: &Path) -> Result<AdminClient> {
 
 /// Returns the client for a machine that has the files of its roles in `settings`; `None` if it has no role. Blocks.
 ///
-/// The machine's own processes come first, and are called with plain HTTP. That works during an upgrade, and after
-/// the certificates have expired.
+/// The machine's own processes come first, and are called with plain HTTP. That works after the certificates
+/// have expired too.
 pub(super) fn of_member(
     settings: &Path,
     keys: RootCredentials,
