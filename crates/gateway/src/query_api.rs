@@ -178,6 +178,7 @@ impl Gateway {
             context: &environment_conditions(&parts.headers, environment),
             now: environment.now,
             request_id: &request_id.to_string(),
+            replaced: parts.extensions.get(),
         };
         let response = self.identities.api.handle(&call).await?;
         Ok(response.map(ResponseBody::full))

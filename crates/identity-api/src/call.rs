@@ -1,6 +1,6 @@
 //! Input of an action.
 
-use cairn_identity::Signer;
+use cairn_identity::{ReplacedPolicy, Signer};
 use cairn_policy::context::{Context, Value};
 use cairn_types::time::Timestamp;
 
@@ -22,6 +22,8 @@ pub struct Call<'a> {
     pub now: Timestamp,
     /// Id that the response repeats.
     pub request_id: &'a str,
+    /// Condition of a write of an inline, managed or trust policy; `None` for a request from the network.
+    pub replaced: Option<&'a ReplacedPolicy>,
 }
 
 impl<'a> Call<'a> {

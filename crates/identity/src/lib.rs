@@ -10,6 +10,7 @@
 //!   sessions.
 //! - `directory` is an immutable snapshot of all identities, with lookups by name and ARN.
 //! - `transaction` collects changes against one snapshot, and applies them atomically.
+//! - `replaced_policy` makes the write of a policy conditional on its present document.
 //! - `record` defines users, groups, roles, policies and providers, and their stored form.
 //! - `topic` defines SNS topics, which are receivers of events that users create.
 //! - `resolve` turns a user, role or session into the identity that `cairn_policy` decides about.
@@ -26,6 +27,7 @@ mod error;
 mod key_pair;
 mod limits;
 mod record;
+mod replaced_policy;
 mod resolve;
 mod service;
 mod token;
@@ -43,6 +45,7 @@ pub use record::{
     UserKind,
 };
 pub use record::{managed, minio};
+pub use replaced_policy::ReplacedPolicy;
 pub use service::{
     EndedGrants, IdentityConfig, IdentityService, IssuedSession, SessionSource, SessionSubject,
     Signer,

@@ -20,7 +20,8 @@ mod users;
 use bytes::Bytes;
 use cairn_cluster_client::Buckets;
 use cairn_identity::{
-    AccessKey, DEFAULT_ACCOUNT, Directory, IdentityError, IdentityService, Signer, Transaction,
+    AccessKey, DEFAULT_ACCOUNT, Directory, IdentityError, IdentityService, ReplacedPolicy, Signer,
+    Transaction,
 };
 use cairn_policy::Action;
 use cairn_policy::context::Context;
@@ -83,6 +84,8 @@ pub struct Call<'a> {
     pub note: fn(&str, &str),
     /// Whether the call comes from the console. It does not leave the process, so no body is encrypted.
     pub is_local: bool,
+    /// Condition of a write of a policy; `None` for a request from the network.
+    pub replaced: Option<&'a ReplacedPolicy>,
 }
 
 /// Result of a handler.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_admin::listener::LocalCall;
 use cairn_gateway::{Caller, ORIGIN_PARAMETER};
+use cairn_identity::ReplacedPolicy;
 use cairn_identity_api::Service;
 use cairn_request_log::RequestRecord;
 use cairn_s3::xml::Element;
@@ -123,8 +124,12 @@ impl Context {
         service: Service,
         action: &str,
         parameters: &[(&str, &str)],
+        replaced: Option<ReplacedPolicy>,
     ) -> Result<Element, PageError> {
-        let request = action_request(service, action, parameters);
+        let mut request = action_request(service, action, parameters);
+        if let Some(replaced) = replaced {
+            request = request.extension(replaced);
+        }
         let response = self.client()?.send(request).await;
         let is_read = ["Get", "List", "Simulate"]
             .iter()

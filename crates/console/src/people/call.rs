@@ -1,5 +1,6 @@
 //! Calls of IAM. Request and command line are built from the same parameters, so they cannot differ.
 
+use cairn_identity::ReplacedPolicy;
 use cairn_identity_api::Service;
 use cairn_policy::Resource;
 use serde_json::Value;
@@ -25,6 +26,8 @@ const NAMES: [(&str, Kind); 4] = [
 pub(super) struct Call {
     pub(super) permission: &'static str,
     parameters: Vec<(String, String)>,
+    /// Condition of a write of a policy.
+    pub(super) replaced: Option<ReplacedPolicy>,
 }
 
 impl Call {
@@ -33,6 +36,7 @@ impl Call {
         Self {
             permission,
             parameters: Vec::new(),
+            replaced: None,
         }
     }
 
@@ -56,7 +60,8 @@ impl Call {
             .iter()
             .map(|(name, value)| (name.as_str(), value.as_str()))
             .collect();
-        let calling = context.call_action(Service::Iam, self.action(), &parameters);
+        let replaced = self.replaced.clone();
+        let calling = context.call_action(Service::Iam, self.action(), &parameters, replaced);
         let result = calling.await.map_err(|error| self.in_plain_words(error))?;
         Ok(Value::read_xml(&result))
     }

@@ -1,6 +1,7 @@
 //! Editor for managed, inline and trust policies. A change is saved only after a review of its meaning.
 
 use askama::Template;
+use cairn_identity::ReplacedPolicy;
 use cairn_policy::policy::{self, Attachment, Policy};
 use serde_json::json;
 
@@ -69,7 +70,8 @@ pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
         return editor.respond().await;
     }
     let entity = editor.entity;
-    let call = editor.saving_call();
+    let mut call = editor.saving_call();
+    call.replaced = Some(ReplacedPolicy(present));
     let displaced = editor.details.displaced_version();
     let command = managed::send_after_deleting(context, entity, displaced.as_slice(), call).await?;
     let name = editor.name();

@@ -103,7 +103,10 @@ pub(super) async fn send(context: &Context, call: &Call) -> Result<Value, PageEr
     let (method, name) = counterpart(call.permission).ok_or_else(PageError::denied)?;
     let directory = context.services().identities.latest().await?;
     check_names(call, &directory)?;
-    let request = with_arguments(request(method.clone(), name), name, call)?;
+    let mut request = with_arguments(request(method.clone(), name), name, call)?;
+    if let Some(replaced) = call.replaced.clone() {
+        request = request.extension(replaced);
+    }
     let reply = context.call_minio(request).await?;
     if call.permission == "iam:ListAccessKeys" {
         return keys(context, Reply::read(&reply).accounts).await;

@@ -75,6 +75,7 @@ impl Gateway {
                 now: environment.now,
                 note: |_, _| {},
                 is_local: true,
+                replaced: None,
             };
             api.permits(&call, &directory, effect)
         })
@@ -183,6 +184,7 @@ impl Gateway {
             now: environment.now,
             note: note::parameter,
             is_local: is_local(parts),
+            replaced: parts.extensions.get(),
         };
         if !action.is_trace() {
             return Ok(api.handle(&call).await?.map(ResponseBody::full));

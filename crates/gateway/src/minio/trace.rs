@@ -151,6 +151,7 @@ impl OpenTrace {
             now: environment.now,
             note: |_, _| {},
             is_local: false,
+            replaced: None,
         };
         let is_permitted = self.api.permits(&call, &directory, None);
         is_permitted.then(|| TraceAudience::of(&signer, Some(&directory)))

@@ -26,6 +26,11 @@ pub(super) fn put<R: Resource + PolicyHolder>(
     };
     let document = scope.document("PolicyDocument", attachment)?;
     entities::edit(scope, transaction, |holder: &mut R| {
+        scope.require_unchanged(|replaced| {
+            let mut present = grants::inline_policies(scope, holder.permissions());
+            let (_, document) = take_requested(scope, &mut present).unwrap_or_default();
+            replaced.matches(&document)
+        })?;
         let mut policies = holder.permissions().inline();
         policies.retain(|own, _| !own.eq_ignore_ascii_case(name));
         let rest = if grants::is_policy(name) {

@@ -83,6 +83,7 @@ pub(super) fn list(scope: &Scope<'_>) -> Result {
 pub(super) fn create_version(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
     let document = scope.document("PolicyDocument", Attachment::Identity)?;
     let mut policy = scope.existing::<ManagedPolicy>()?.clone();
+    scope.require_unchanged(|replaced| replaced.matches_default_of(&policy))?;
     let number = policy.add_version(document, transaction.now().as_millis());
     if scope.params.flag("SetAsDefault")? {
         policy.default_version = number;

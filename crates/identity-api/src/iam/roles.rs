@@ -93,6 +93,9 @@ pub(super) fn update_description(scope: &Scope<'_>, transaction: &mut Transactio
 
 pub(super) fn update_trust(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
     entities::edit(scope, transaction, |role: &mut Role| {
+        scope.require_unchanged(|replaced| {
+            replaced.matches(&scope.directory.trust_document(role))
+        })?;
         role.trust = requested_trust(scope, "PolicyDocument")?;
         Ok(())
     })

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cairn_identity::{
-    AWS_ACCOUNT, Directory, EndedGrants, IamRecord, IdentityService, Kind, Signer,
+    AWS_ACCOUNT, Directory, EndedGrants, IamRecord, IdentityService, Kind, ReplacedPolicy, Signer,
 };
 use cairn_policy::context::Context;
 use cairn_policy::policy::Attachment;
@@ -34,6 +34,7 @@ pub(super) struct Scope<'a> {
     pub(super) ended_grants: &'a EndedGrants,
     pub(super) identities: &'a IdentityService,
     pub(super) dialect: Dialect,
+    replaced: Option<&'a ReplacedPolicy>,
 }
 
 impl<'a> Scope<'a> {
@@ -54,6 +55,7 @@ impl<'a> Scope<'a> {
             ended_grants,
             identities: &api.identities,
             dialect: api.dialect,
+            replaced: call.replaced,
         })
     }
 
@@ -95,6 +97,20 @@ impl<'a> Scope<'a> {
 
     pub(super) fn by_arn<R: IamRecord>(&self, arn: &str) -> Option<&'a R> {
         visible(self.directory, self.account(), arn)
+    }
+
+    /// Fails if the call names the document that it replaces, and `is_present` rejects that document.
+    pub(super) fn require_unchanged(
+        &self,
+        is_present: impl FnOnce(&ReplacedPolicy) -> bool,
+    ) -> Result<()> {
+        if self.replaced.is_none_or(is_present) {
+            return Ok(());
+        }
+        Err(QueryError::new(
+            ErrorCode::ConcurrentModification,
+            ReplacedPolicy::MESSAGE,
+        ))
     }
 
     /// Returns the policy document in a required parameter, validated and without white space.

@@ -41,6 +41,7 @@ macro_rules! codes {
 codes! {
     AccessDenied FORBIDDEN
     AuthorizationError FORBIDDEN
+    ConcurrentModification CONFLICT
     DeleteConflict CONFLICT
     EntityAlreadyExists CONFLICT
     ExpiredToken FORBIDDEN

@@ -8,7 +8,7 @@ use cairn_crypto::{KeyRing, MasterKey};
 use cairn_dev_tests::connection::Response;
 use cairn_dev_tests::{policy, xml};
 use cairn_federation::{Federation, FederationConfig};
-use cairn_identity::{IdentityConfig, IdentityService, KeyPair, Limits};
+use cairn_identity::{IdentityConfig, IdentityService, KeyPair, Limits, ReplacedPolicy};
 use cairn_identity_api::sts::Sts;
 use cairn_identity_api::{ApiAction, Call, IdentityApi, Params, QueryError};
 use cairn_keys::{Keys, KeysConfig, MasterKeys};
@@ -39,6 +39,7 @@ pub(crate) struct Caller {
     process: Rc<Process>,
     access_key: String,
     token: Option<String>,
+    replaced: Option<ReplacedPolicy>,
 }
 
 struct Process {
@@ -71,6 +72,7 @@ impl Iam {
             process: Rc::new(process),
             access_key: ROOT_KEY.to_owned(),
             token: None,
+            replaced: None,
         };
         Self { root }
     }
@@ -136,6 +138,16 @@ impl Caller {
             process: Rc::clone(&self.process),
             access_key: issued.field("AccessKeyId"),
             token: xml::text(&issued.body, "SessionToken"),
+            replaced: None,
+        }
+    }
+
+    /// Returns a caller whose writes of a policy replace only `document`, which is empty for a new policy.
+    pub(crate) fn replacing(&self, document: &str) -> Self {
+        let document = expand(document).parse().unwrap_or_default();
+        Self {
+            replaced: Some(ReplacedPolicy(document)),
+            ..self.clone()
         }
     }
 
@@ -187,6 +199,7 @@ impl Caller {
                 context: &Context::new(),
                 now: process.clock.now(),
                 request_id: "request",
+                replaced: self.replaced.as_ref(),
             };
             process.api.handle(&call).await
         });

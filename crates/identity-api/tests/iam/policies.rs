@@ -8,6 +8,34 @@ use crate::script::{call, listed, run, texts};
 const POLICY: &str = "PolicyArn=$ACCOUNT:policy/p";
 
 #[test]
+fn conditional_write_replaces_only_the_document_that_it_names() {
+    let iam = Iam::start();
+    run(
+        &iam.root,
+        "CreateUser UserName=ann
+         CreatePolicy PolicyName=p PolicyDocument=$ALLOW
+         CreateRole RoleName=r AssumeRolePolicyDocument=$TRUST",
+    );
+    let inline = "PutUserPolicy UserName=ann PolicyName=p";
+    let managed = format!("CreatePolicyVersion {POLICY} SetAsDefault=true");
+    let trust_of_ann = policy::trust("$ACCOUNT:user/ann");
+    for (write, present, next) in [
+        (inline, "", "$ALLOW"),
+        (inline, "$ALLOW", "$DENY"),
+        (managed.as_str(), "$ALLOW", "$DENY"),
+        (
+            "UpdateAssumeRolePolicy RoleName=r",
+            "$TRUST",
+            trust_of_ann.as_str(),
+        ),
+    ] {
+        let line = format!("{write} PolicyDocument={next}");
+        let script = format!("{line}\n{line} -> 409 ConcurrentModification");
+        run(&iam.root.replacing(present), &script);
+    }
+}
+
+#[test]
 fn document_is_returned_percent_encoded_without_white_space_between_tokens() {
     let iam = Iam::start();
     run(

@@ -1,6 +1,7 @@
 //! Calls about named policies. Clients get the policy that they have sent, not its translation.
 
-use cairn_identity::{DEFAULT_ACCOUNT, ManagedPolicy, PolicyUsage, Transaction};
+use cairn_identity::{DEFAULT_ACCOUNT, ManagedPolicy, PolicyUsage, ReplacedPolicy, Transaction};
+use http::StatusCode;
 use serde_json::{Map, Value, json};
 
 use super::scope::Scope;
@@ -17,7 +18,8 @@ pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Resul
         return Err(error::bad_request("PolicyInvalidName", message));
     }
     let policy = mapping::policy(transaction, name, text)?;
-    match scope.directory.get::<ManagedPolicy>(&policy.entity.id) {
+    let stored = scope.directory.get::<ManagedPolicy>(&policy.entity.id);
+    match stored {
         Some(stored) => {
             scope.require("iam:CreatePolicyVersion", stored)?;
             if stored.versions.first() != policy.versions.first() {
@@ -25,6 +27,17 @@ pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Resul
             }
         }
         None => scope.require("iam:CreatePolicy", &policy)?,
+    }
+    let is_present = |replaced: &ReplacedPolicy| match stored {
+        Some(stored) => replaced.matches_default_of(stored),
+        None => replaced.matches(mapping::built_in(name).unwrap_or_default()),
+    };
+    if !scope.call.replaced.is_none_or(is_present) {
+        return Err(error::rejected(
+            StatusCode::CONFLICT,
+            "ConcurrentModification",
+            ReplacedPolicy::MESSAGE,
+        ));
     }
     transaction.put(policy)?;
     Ok(Reply::Empty)

@@ -36,6 +36,7 @@ impl IamHandler for RootIam {
                 context: &Context::new(),
                 now: self.clock.now(),
                 request_id: "",
+                replaced: None,
             };
             let response = api.handle(&call).await.map_err(|error| failure(&error))?;
             let root = Reply::parse(response.body()).into_root();

@@ -101,7 +101,9 @@ pub(in crate::settings) async fn receivers(context: &Context) -> Vec<String> {
         arns.extend(targets.into_iter().map(|target| target.arn));
     }
     if context.may("sns:ListTopics", Resource::Arn("*")).await
-        && let Ok(topics) = context.call_action(Service::Sns, "ListTopics", &[]).await
+        && let Ok(topics) = context
+            .call_action(Service::Sns, "ListTopics", &[], None)
+            .await
     {
         let topics = TopicListing::read_xml(&topics).Topics.0;
         arns.extend(topics.into_iter().map(|topic| topic.TopicArn));
