@@ -138,7 +138,7 @@ impl ParsedFilter {
     fn new(text: &str, directives: &str) -> Result<Self, ParseError> {
         Ok(Self {
             text: text.to_owned(),
-            filter: EnvFilter::try_new(log_filter::with_renamed_modules(directives))?,
+            filter: EnvFilter::try_new(directives)?,
             follows_spans: directives.contains('['),
         })
     }

@@ -37,7 +37,7 @@ fn container_starts_without_arguments_from_variables_alone() {
         ("MINIO_REGION", ""),
         ("MINIO_UNKNOWN", "canary"),
         ("CAIRN_DEV_INIT_DIRECTORY", ""),
-        ("CAIRN_LOG_FILTER", "info,cairn::config=debug,openraft=off"),
+        ("CAIRN_LOG_FILTER", "info,cairn_config=debug,openraft=off"),
     ];
     let options = with_variables(options.whole_command(&[]), &variables);
     let _server = Server::start(&options);
