@@ -28,8 +28,21 @@ const ROOT_KEYS: [&str; 4] = [
 /// Variable with the master key, without the prefix `CAIRN_`.
 const MASTER_KEY: &str = "MASTER_KEY";
 
-/// Variables of `cairn admin` and of Cairn's development tools, which servers ignore.
-const TOOL_VARIABLES: [&str; 4] = ["BIN", "BINARIES", "CACHE", "CLUSTER"];
+/// Variables of `cairn admin` and of the tools that build, test and release Cairn, which servers ignore. So are all
+/// that begin with `CAIRN_TEST_`.
+const TOOL_VARIABLES: [&str; 11] = [
+    "BIN",
+    "BINARIES",
+    "BUILD_ARGUMENTS",
+    "BUILD_COMMIT",
+    "CACHE",
+    "CLUSTER",
+    "IMAGE",
+    "IMAGE_NAME",
+    "MAINTAINER",
+    "SIM_SEED",
+    "TAG",
+];
 
 /// Hints for unknown variables. Each entry maps words that other servers use in their variable names to the
 /// equivalent variable of Cairn. The first matching entry is used.
@@ -46,19 +59,19 @@ const SYNONYMS: [(&[&str], &str); 7] = [
     ),
 ];
 
+/// Advice for an unknown variable that resembles no known one.
+const GENERAL_ADVICE: &str = "unset it, or give it a name that does not begin with CAIRN_";
+
 /// Classification of an environment variable by its name.
 enum Meaning {
     Setting(&'static Setting),
     Named(NamedSetting),
     /// A valid variable that is not a setting: it holds a root key or the master key, or it belongs to
-    /// Kubernetes or to the development tools.
+    /// Kubernetes, Docker or the development tools.
     Known,
-    /// An unknown variable that is evidently meant as a setting. The string is advice for the user.
-    Mistyped(String),
-    /// An unknown variable of `[alerts]`. It may be a mistake, but also belong to a script of the operator's, with
-    /// which releases without that section started. The string is advice for the user.
-    Doubtful(String),
-    /// A variable that resembles no setting, or whose prefix is not exactly `CAIRN_`.
+    /// Any other variable with the prefix `CAIRN_`. The string is advice for the user.
+    Unknown(String),
+    /// A variable whose prefix is not exactly `CAIRN_`.
     Foreign,
 }
 
@@ -136,15 +149,15 @@ impl Environment {
     /// Checks all variables, and returns the settings other than those of named sections.
     ///
     /// # Errors
-    /// When a value is invalid, or the name of a variable is mistyped.
+    /// When a value is invalid, or a variable is unknown.
     pub(super) fn assignments(&self) -> Result<Vec<Assignment>, ConfigError> {
         let mut assignments = Vec::new();
         for (name, typed) in &self.0 {
             let setting = match Meaning::of(name, typed) {
                 Meaning::Setting(setting) => Some(setting),
                 Meaning::Named(_) => None,
-                Meaning::Known | Meaning::Doubtful(_) | Meaning::Foreign => continue,
-                Meaning::Mistyped(advice) => {
+                Meaning::Known | Meaning::Foreign => continue,
+                Meaning::Unknown(advice) => {
                     return Err(ConfigError::named(
                         name,
                         format!("there is no such setting: {advice}"),
@@ -170,7 +183,6 @@ impl Environment {
                     setting,
                     value,
                     origin,
-                    doubt: setting.doubt(&raw),
                 });
             }
         }
@@ -193,17 +205,11 @@ impl Environment {
     /// Warns about ignored variables.
     pub(super) fn log_warnings(&self) {
         for (name, value) in &self.0 {
-            match Meaning::of(name, value) {
-                Meaning::Foreign => tracing::warn!(
+            if matches!(Meaning::of(name, value), Meaning::Foreign) {
+                tracing::warn!(
                     name,
                     "ignored an environment variable: settings are named CAIRN_<SECTION>_<KEY>, in capitals"
-                ),
-                Meaning::Doubtful(advice) => tracing::warn!(
-                    name,
-                    advice,
-                    "ignored an environment variable: there is no such setting"
-                ),
-                _ => {}
+                );
             }
         }
     }
@@ -220,25 +226,19 @@ impl Meaning {
             || crate::serve::shared_setting(&short.strip_prefix("SERVE_")?.to_ascii_lowercase());
         if let Some(setting) = SETTINGS.iter().find(is_named).or_else(shared) {
             Self::Setting(setting)
-        } else if is_special(short) || is_service_link(name, value) {
+        } else if is_special(short) || is_kubernetes_link(name, value) {
             Self::Known
         } else if let Some((family, rest)) = FAMILIES
             .into_iter()
             .find_map(|family| Some((family, short.strip_prefix(&family.variable_prefix())?)))
         {
-            match family.of_variable(rest) {
-                Ok(setting) => Self::Named(setting),
-                // Earlier releases started with such a variable.
-                Err(_) if family.section == OIDC.section && advice(short).is_none() => {
-                    Self::Foreign
-                }
-                Err(advice) if family.section == WEBHOOKS.section => Self::Doubtful(advice),
-                Err(advice) => Self::Mistyped(advice),
-            }
-        } else if let Some(advice) = advice_on_alerts(&short.to_ascii_uppercase()) {
-            Self::Doubtful(advice)
+            let setting = family.of_variable(rest);
+            setting.map_or_else(Self::Unknown, Self::Named)
+        } else if is_docker_link(name, value) {
+            Self::Known
         } else {
-            advice(&short.to_ascii_uppercase()).map_or(Self::Foreign, Self::Mistyped)
+            let advice = advice(&short.to_ascii_uppercase());
+            Self::Unknown(advice.unwrap_or_else(|| GENERAL_ADVICE.to_owned()))
         }
     }
 }
@@ -247,54 +247,34 @@ impl Meaning {
 /// name without `CAIRN_`.
 fn advice(short: &str) -> Option<String> {
     let words: Vec<&str> = short.split('_').collect();
-    let synonym = SYNONYMS
-        .iter()
-        .find(|(synonyms, _)| synonyms.iter().any(|word| words.contains(word)));
-    // The users and passwords of these sections have nothing to do with the root keys.
-    if let (Some(_), [section @ ("IAM" | "LDAP"), ..]) = (synonym, words.as_slice()) {
-        return related_variables(section);
-    }
-    if short.starts_with("ACCESS_LOG") {
-        return related_variables("access_log");
-    }
-    let meant = toml_file::closest(short, ROOT_KEYS.into_iter().chain([MASTER_KEY]))
-        .map(|key| format!("CAIRN_{key}"))
-        .or_else(|| {
-            let setting = Setting::closest(short);
-            setting
-                .filter(|setting| !was_accepted(short, setting))
-                .map(Setting::variable)
-        })
-        .or_else(|| synonym.map(|&(_, variable)| variable.to_owned()));
-    if let Some(meant) = meant {
-        return Some(format!("did you mean {meant}?"));
-    }
-    match *words.first()? {
-        "CONFIG" => Some("pass the configuration file with --config".to_owned()),
-        // Earlier releases had no such sections, and started with these variables.
-        "AUDIT" | "BACKUP" | "BOOTSTRAP" | "ENCRYPTION" | "IAM" | "LDAP" | "LIFECYCLE"
-        | "OUTBOUND" | "VAULT" => None,
-        "ROOT" | "MASTER" => Some(
-            "the keys are CAIRN_ROOT_ACCESS_KEY, CAIRN_ROOT_SECRET_KEY and CAIRN_MASTER_KEY"
-                .to_owned(),
-        ),
-        section => related_variables(section),
-    }
-}
-
-/// Returns advice for an unknown variable of `[alerts]`; `None` for any other. `short` is its name without `CAIRN_`.
-fn advice_on_alerts(short: &str) -> Option<String> {
-    if short.split('_').next() != Some("ALERTS") {
-        return None;
-    }
+    let section = *words.first()?;
     if short.starts_with("ALERTS_WEBHOOK") {
         return Some(
             "write CAIRN_ALERTS_WEBHOOKS_<NAME>_URL, with a name of your choice".to_owned(),
         );
     }
-    match Setting::closest(short) {
-        Some(meant) => Some(format!("did you mean {}?", meant.variable())),
-        None => related_variables("alerts"),
+    if short.starts_with("ACCESS_LOG") {
+        return related_variables("access_log");
+    }
+    // The users, passwords and ports of these sections have nothing to do with the root keys or the S3 API.
+    let has_own_logins = matches!(section, "ALERTS" | "BACKUP" | "IAM" | "LDAP" | "VAULT");
+    let synonym = SYNONYMS
+        .iter()
+        .find(|(synonyms, _)| !has_own_logins && synonyms.iter().any(|word| words.contains(word)));
+    let meant = toml_file::closest(short, ROOT_KEYS.into_iter().chain([MASTER_KEY]))
+        .map(|key| format!("CAIRN_{key}"))
+        .or_else(|| Setting::closest(short).map(Setting::variable))
+        .or_else(|| synonym.map(|&(_, variable)| variable.to_owned()));
+    if let Some(meant) = meant {
+        return Some(format!("did you mean {meant}?"));
+    }
+    match section {
+        "CONFIG" => Some("pass the configuration file with --config".to_owned()),
+        "ROOT" | "MASTER" => Some(
+            "the keys are CAIRN_ROOT_ACCESS_KEY, CAIRN_ROOT_SECRET_KEY and CAIRN_MASTER_KEY"
+                .to_owned(),
+        ),
+        _ => related_variables(section),
     }
 }
 
@@ -307,49 +287,6 @@ fn related_variables(section: &str) -> Option<String> {
     (!variables.is_empty()).then(|| format!("related variables: {}", variables.join(", ")))
 }
 
-/// Whether earlier releases started with a variable that resembles `setting`, because they did not have that
-/// setting. Such a variable, for example `CAIRN_PUBLIC_URL`, must not stop the start now. `short` is its name
-/// without `CAIRN_`.
-fn was_accepted(short: &str, setting: &Setting) -> bool {
-    let is_newer = match setting.section.as_str() {
-        "dev" => !matches!(setting.key.as_str(), "directories" | "profile"),
-        "console" => setting.key != "address",
-        "active_storage" | "tls" => true,
-        "access_log" | "alerts" | "audit" | "backup" | "bootstrap" | "encryption" | "iam"
-        | "ldap" | "lifecycle" | "outbound" | "vault" | "website" => {
-            return true;
-        }
-        _ => matches!(
-            setting.name.as_str(),
-            "log.output"
-                | "log.slow_request"
-                | "serve.disk_sleep"
-                | "meta.scrub_period"
-                | "storage.scrub_period"
-                | "storage.index_directory"
-                | "storage.index_cache_bytes"
-                | "storage.open_files"
-                | "storage.disk_threads"
-                | "meta.memory_bytes"
-                | "meta.compaction_threads"
-                | "meta.inline_percent"
-                | "engine.small_limit_bytes"
-                | "storage.disk_class"
-                | "storage.disk_classes"
-                | "storage.replace_lost_if_new"
-                | "node.state_directory"
-                | "cluster.away_grace"
-                | "cluster.abort_uploads_after"
-                | "cluster.provision_file"
-                | "s3.trusted_proxies"
-                | "s3.proxy_protocol"
-                | "s3.usage_metrics"
-                | "s3.allow_sse_c_without_tls"
-        ),
-    };
-    is_newer && !short.starts_with(&format!("{}_", setting.section.to_ascii_uppercase()))
-}
-
 /// Whether a variable is valid even though it is not a setting. `short` is its name without `CAIRN_`.
 fn is_special(short: &str) -> bool {
     ROOT_KEYS.contains(&short)
@@ -360,7 +297,7 @@ fn is_special(short: &str) -> bool {
 
 /// Whether this is a variable that Kubernetes sets for a service named `cairn…`. Kubernetes sets such
 /// variables for every service, in every container. Source: Kubernetes, "Service: environment variables".
-fn is_service_link(name: &str, value: &str) -> bool {
+fn is_kubernetes_link(name: &str, value: &str) -> bool {
     let has_port = |text: &str| {
         let (number, rest) = text.split_once('_').unwrap_or((text, ""));
         !rest.is_empty() && !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit())
@@ -373,12 +310,19 @@ fn is_service_link(name: &str, value: &str) -> bool {
         || name.split("_PORT_").skip(1).any(has_port)
 }
 
+/// Whether this is a variable that Docker's `--link` sets for a container named `cairn…`, besides those of the ports,
+/// which Kubernetes has copied. Source: Docker, "Legacy container links".
+fn is_docker_link(name: &str, value: &str) -> bool {
+    // The value is a path such as `/web/cairn`.
+    (name.ends_with("_NAME") && value.starts_with('/')) || name.contains("_ENV_")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn variables_that_kubernetes_sets_are_ignored() {
+    fn variables_of_service_links_and_tools_are_ignored() {
         for (name, value) in [
             ("CAIRN_META_SERVICE_HOST", "10.0.0.1"),
             ("CAIRN_META_SERVICE_PORT", "9100"),
@@ -388,6 +332,14 @@ mod tests {
             ("CAIRN_S3_PORT_9000_TCP_ADDR", "10.0.0.1"),
             ("CAIRN_PORT_9000_TCP_PORT", "9000"),
             ("CAIRN_SERVICE_HOST", "10.0.0.1"),
+            ("CAIRN_PORT", "tcp://10.0.0.1:9000"),
+            ("CAIRN_NAME", "/web/cairn"),
+            ("CAIRN_1_NAME", "/web/cairn_1"),
+            ("CAIRN_ENV_CAIRN_S3_ADDRESS", ":9000"),
+            ("CAIRN_CACHE", "/cache"),
+            ("CAIRN_IMAGE_NAME", "cairn"),
+            ("CAIRN_TEST_SEED", "1"),
+            ("cairn_home", "/home"),
         ] {
             let environment = Environment::from_pairs(&[(name, value)]);
             assert!(environment.assignments().unwrap().is_empty(), "{name}");
@@ -395,67 +347,29 @@ mod tests {
     }
 
     #[test]
-    fn mistyped_variables_are_refused() {
-        for name in [
-            "CAIRN_STORGE_READ_GRACE_MS",
-            "CAIRN_ROOT_ACCES_KEY",
-            "CAIRN_S3_PORT",
-            "CAIRN_S3_PORT_NUMBER",
-            "CAIRN_S3_NONSENSE",
+    fn unknown_variables_are_refused_with_advice() {
+        for (name, expected) in [
+            ("CAIRN_STORGE_READ_GRACE_MS", "CAIRN_STORAGE_READ_GRACE_MS?"),
+            ("CAIRN_ROOT_ACCES_KEY", "CAIRN_ROOT_ACCESS_KEY?"),
+            ("CAIRN_S3_PORT", "CAIRN_S3_"),
+            ("CAIRN_S3_PORT_NUMBER", "CAIRN_S3_"),
+            ("CAIRN_S3_NONSENSE", "CAIRN_S3_REGION"),
+            ("CAIRN_BACKUP_URL", "CAIRN_BACKUP_"),
+            ("CAIRN_BACKUP_SECRET_KEY", "CAIRN_BACKUP_SECRET_KEY_FILE"),
+            ("CAIRN_LDAP_PASSWORD", "CAIRN_LDAP_BIND_PASSWORD_FILE"),
+            ("CAIRN_OIDC_CLIENT_ID", "OIDC_<NAME>_<KEY>"),
+            ("CAIRN_TIERS_MY_ENV_URLS", "TIERS_<NAME>_<KEY>"),
+            ("CAIRN_ALERTS_MAILTO", "CAIRN_ALERTS_MAIL_TO?"),
+            ("CAIRN_ALERTS_USER", "CAIRN_ALERTS_SMTP_USER"),
+            ("CAIRN_ALERTS_WEBHOOK_URL", "WEBHOOKS_<NAME>_URL"),
+            ("CAIRN_ALERTS_WEBHOOKS_CHAT", "WEBHOOKS_<NAME>_<KEY>"),
+            ("CAIRN_NAME", "no such setting"),
+            ("CAIRN_WXYZ", GENERAL_ADVICE),
         ] {
             let environment = Environment::from_pairs(&[(name, "9000")]);
             let refused = environment.assignments().unwrap_err().to_string();
-            assert!(refused.contains(name), "{refused}");
-        }
-        for name in [
-            "CAIRN_ROOT_ACCESS_KEY",
-            "CAIRN_CACHE",
-            "CAIRN_TEST_SEED",
-            "CAIRN_PUBLIC_URL",
-            "CAIRN_PAGES",
-            "CAIRN_CONTAINER",
-            "CAIRN_OUTPUT",
-            "CAIRN_ENABLED",
-            "CAIRN_NAMESPACE",
-            "CAIRN_VAULT_ROLE",
-            "CAIRN_OIDC_CLIENT_ID",
-            "CAIRN_LDAP_HOST",
-            "CAIRN_AUDIT_ENABLED",
-            "CAIRN_TARGET",
-            "CAIRN_SMTP_URL",
-            "CAIRN_ALERT_MAIL_TO",
-            "CAIRN_SLOW_REQUEST",
-            "CAIRN_REQUEST",
-            "CAIRN_DISK_SLEEP",
-            "CAIRN_SLEEP",
-            "CAIRN_METRICS",
-            "CAIRN_DESTINATION",
-            "CAIRN_BACKUP_RESTORE",
-            "CAIRN_VERIFY_PERIOD",
-            "CAIRN_EVENTS_QUEUE",
-            "CAIRN_REPLICATION_FACTOR",
-        ] {
-            let environment = Environment::from_pairs(&[(name, "x")]);
-            assert!(environment.assignments().unwrap().is_empty());
-        }
-    }
-
-    #[test]
-    fn unknown_variables_of_alerts_get_advice_and_do_not_stop_the_start() {
-        for (name, expected) in [
-            ("CAIRN_ALERTS", "CAIRN_ALERTS_"),
-            ("CAIRN_ALERTS_EMAIL", "CAIRN_ALERTS_MAIL_TO"),
-            ("CAIRN_ALERTS_USER", "CAIRN_ALERTS_SMTP_USER"),
-            ("CAIRN_ALERTS_MAILTO", "did you mean CAIRN_ALERTS_MAIL_TO?"),
-            ("CAIRN_ALERTS_WEBHOOK_URL", "WEBHOOKS_<NAME>_URL"),
-            ("CAIRN_ALERTS_WEBHOOKS_CHAT", "WEBHOOKS_<NAME>_<KEY>"),
-        ] {
-            let environment = Environment::from_pairs(&[(name, "x")]);
-            assert!(environment.assignments().unwrap().is_empty(), "{name}");
-            let Meaning::Doubtful(advice) = Meaning::of(name, "x") else {
-                panic!("{name} gets no advice");
-            };
-            assert!(advice.contains(expected), "{name}: {advice}");
+            let (_, reason) = refused.split_once(name).unwrap();
+            assert!(reason.contains(expected), "{refused}");
         }
     }
 }

@@ -127,7 +127,6 @@ fn variables_are_read_with_quotes_spaces_and_units() {
     .env("CAIRN_S3_BLOCK_PUBLIC_ACCESS", "yes")
     .env("CAIRN_S3_DOMAINS", "[\"a\",\"b\"]")
     .env("CAIRN_WORKERS_COLLECT_AGE_MS", " 2d\r")
-    .env("CAIRN_HOME", "/home")
     .env("cairn_s3_region", "ap-south-1");
     let server = Server::start(&options);
     assert_eq!(region(&server), "eu-west-1");
@@ -139,7 +138,6 @@ fn variables_are_read_with_quotes_spaces_and_units() {
             "s3.block_public_access=true",
             "s3.domains=[\"a\", \"b\"]",
             "workers.collect_age_ms=172800000\n",
-            "name=\"CAIRN_HOME\"",
             "name=\"cairn_s3_region\"",
         ],
     );
@@ -161,6 +159,7 @@ fn mistakes_in_variables_name_the_remedy() {
             "eu CAIRN_MASTER_KEY=canary",
             "separately",
         ),
+        ("CAIRN_HOME", "/home", "no such setting"),
         ("CAIRN_REGION", "eu", "CAIRN_S3_REGION"),
         (
             "CAIRN_S3_TLS_CERTIFICATE_FILE",
@@ -207,7 +206,7 @@ fn warnings_are_logged_however_the_level_is_typed() {
         let options = options
             .env("CAIRN_LOG_FILTER", filter)
             .env("CAIRN_LOG_FORMAT", " JSON")
-            .env("CAIRN_HOME", "causes a warning");
+            .env("cairn_home", "causes a warning");
         let log = Server::start(&options).log();
         assert_contains(&log, &["\"level\":\"WARN\""]);
         assert_eq!(log.contains("\"level\":\"INFO\""), has_info, "{filter}");

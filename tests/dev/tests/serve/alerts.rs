@@ -48,13 +48,8 @@ fn pulled_disk_causes_one_message_across_a_restart_and_its_return_another() {
     let (_scratch, options) = serve(4);
     let options = with_webhook(options, "CHAT", &webhook)
         .env("CAIRN_ALERTS_SEVERITY", "problem")
-        .env("CAIRN_ALERTS_EMAIL", "of-a-script@mail.invalid")
         .env("CAIRN_ALERTS_HEARTBEAT_URL", &heartbeat.url);
     let server = start_with_objects(&options);
-    let log = server.log();
-    let is_warning =
-        |line: &str| line.contains("CAIRN_ALERTS_EMAIL") && line.contains("CAIRN_ALERTS_MAIL_TO");
-    assert!(log.lines().any(is_warning), "{log}");
     wait_until_safe(&server, 2);
     wait_for_health(&server, 200, "healthy\n");
 
