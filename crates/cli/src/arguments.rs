@@ -612,16 +612,8 @@ fn parse_address(typed: &str) -> Result<SocketAddr, String> {
     values::address(text::unquote(typed)).map_err(|expected| format!("must be {expected}"))
 }
 
-/// Parses a duration. A bare number counts as milliseconds, as in earlier releases, and draws a warning.
 pub(crate) fn parse_duration(typed: &str) -> Result<Duration, String> {
-    if let Ok(number @ 1..) = values::count(text::unquote(typed)) {
-        operator::report_line(&format!(
-            "cairn: warning: {number} counts as milliseconds, not as seconds: write {number}ms or {number}s"
-        ));
-    }
-    let millis = values::duration(text::unquote(typed));
-    let millis = millis.map_err(|expected| format!("must be {expected}"))?;
-    Ok(Duration::from_millis(millis.unsigned_abs()))
+    typed.parse().map(cairn_config::Period::get)
 }
 
 pub(crate) fn parse_boolean(typed: &str) -> Result<bool, String> {

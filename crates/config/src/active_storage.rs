@@ -5,24 +5,33 @@ use std::net::SocketAddr;
 use cairn_s3::endpoint::Endpoint;
 use serde::{Deserialize, Serialize};
 
+use crate::declaration::section;
 use crate::{ConfigError, values};
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct ActiveStorageSection {
-    /// Address of a listener for this API alone; empty for none. The S3 address serves the API in any case.
-    pub address: String,
-    /// Whether HTTP Basic authentication, which sends the secret key, and signatures that do not cover the
-    /// body are accepted without TLS.
-    pub allow_basic_without_tls: bool,
-    /// Further names of this cluster in the URLs of objects.
-    endpoints: Vec<String>,
-    /// Maximum length of an array after decompression.
-    pub max_decoded_bytes: u64,
-    /// Memory for all reductions of the process. 0 selects it by the memory limit of the process.
-    pub memory_bytes: u64,
-    /// Number of threads that compute reductions; 0 uses one per CPU.
-    pub threads: usize,
+section! {
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct ActiveStorageSection {
+        /// Address of a listener for this API alone; empty for none. The S3 address serves the API in any case.
+        #[setting(Node, Public)]
+        pub address: String,
+        /// Whether HTTP Basic authentication, which sends the secret key, and signatures that do not cover the
+        /// body are accepted without TLS.
+        #[setting(Node, Public)]
+        pub allow_basic_without_tls: bool,
+        /// Further names of this cluster in the URLs of objects.
+        #[setting(Node, Public)]
+        endpoints: Vec<String>,
+        /// Maximum length of an array after decompression.
+        #[setting(Node, Public)]
+        pub max_decoded_bytes: u64,
+        /// Memory for all reductions of the process. 0 selects it by the memory limit of the process.
+        #[setting(Node, Public)]
+        pub memory_bytes: u64,
+        /// Number of threads that compute reductions; 0 uses one per CPU.
+        #[setting(Node, Public)]
+        pub threads: usize,
+    }
 }
 
 impl Default for ActiveStorageSection {

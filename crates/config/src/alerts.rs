@@ -13,6 +13,7 @@ pub use urls::{MailSecurity, MailServer, SecretUrl};
 pub(crate) use webhooks::WEBHOOKS;
 pub use webhooks::{WebhookFormat, WebhookSection};
 
+use crate::declaration::section;
 use crate::{Config, ConfigError, values};
 
 /// Maximum number of recipients of a mail.
@@ -24,36 +25,51 @@ const NAME_LEN_MAX: usize = 64;
 /// Maximum length of a mail address in bytes (RFC 5321, 4.5.3.1).
 const ADDRESS_LEN_MAX: usize = 254;
 
-/// Mail, the heartbeat, and the settings that all channels share.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct AlertsSection {
-    /// Name of the store in messages; empty for the default.
-    pub name: String,
-    /// Lowest severity that is sent.
-    pub severity: Severity,
-    /// Mail server, which [`Self::mail_server`] parses; empty for no mail.
-    smtp_url: String,
-    /// User at the mail server; empty for no login.
-    pub smtp_user: String,
-    /// Password of `smtp_user`, unless it is in a file.
-    pub smtp_password: SecretText,
-    /// File with the password of `smtp_user`.
-    pub smtp_password_file: PathBuf,
-    /// Address of the sender; empty for the default of [`Self::sender`].
-    mail_from: String,
-    /// Addresses of the recipients.
-    pub mail_to: Vec<String>,
-    /// URL that is requested regularly, unless it is in a file.
-    pub heartbeat_url: SecretText,
-    /// File whose one line replaces `heartbeat_url`.
-    pub heartbeat_url_file: PathBuf,
-    /// File with CA certificates that are trusted in addition to those of the system.
-    pub ca_file: PathBuf,
-    /// URL of an HTTP proxy for HTTPS requests; empty for direct connections.
-    pub proxy: String,
-    /// File with `user:password` for the proxy.
-    pub proxy_login_file: PathBuf,
+section! {
+    /// Mail, the heartbeat, and the settings that all channels share.
+    #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct AlertsSection {
+        /// Name of the store in messages; empty for the default.
+        #[setting(Store, Public)]
+        pub name: String,
+        /// Lowest severity that is sent.
+        #[setting(Store, Public)]
+        pub severity: Severity,
+        /// Mail server, which [`Self::mail_server`] parses; empty for no mail.
+        #[setting(Store, Public)]
+        smtp_url: String,
+        /// User at the mail server; empty for no login.
+        #[setting(Store, Public)]
+        pub smtp_user: String,
+        /// Password of `smtp_user`, unless it is in a file.
+        #[setting(Store, Secret, sent_to = &["smtp_url"], login = Some("smtp_user"))]
+        pub smtp_password: SecretText,
+        /// File with the password of `smtp_user`.
+        #[setting(Store, SecretFile, sent_to = &["smtp_url"], login = Some("smtp_user"), file_of = Some("smtp_password"))]
+        pub smtp_password_file: PathBuf,
+        /// Address of the sender; empty for the default of [`Self::sender`].
+        #[setting(Store, Public)]
+        mail_from: String,
+        /// Addresses of the recipients.
+        #[setting(Store, Public)]
+        pub mail_to: Vec<String>,
+        /// URL that is requested regularly, unless it is in a file.
+        #[setting(Store, Secret)]
+        pub heartbeat_url: SecretText,
+        /// File whose one line replaces `heartbeat_url`.
+        #[setting(Store, SecretFile, file_of = Some("heartbeat_url"))]
+        pub heartbeat_url_file: PathBuf,
+        /// File with CA certificates that are trusted in addition to those of the system.
+        #[setting(Store, Public)]
+        pub ca_file: PathBuf,
+        /// URL of an HTTP proxy for HTTPS requests; empty for direct connections.
+        #[setting(Store, Public)]
+        pub proxy: String,
+        /// File with `user:password` for the proxy.
+        #[setting(Store, SecretFile, sent_to = &["proxy"])]
+        pub proxy_login_file: PathBuf,
+    }
 }
 
 /// Weight of an alert. The order is from light to heavy.

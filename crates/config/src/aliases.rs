@@ -210,7 +210,6 @@ impl Aliases {
         let changes = changes(alias, typed, draft);
         let changes = changes.map_err(|reason| ConfigError::named(alias.name, reason))?;
         draft.assign(changes.into_iter().map(|(setting, value)| Assignment {
-            doubt: None,
             setting,
             value,
             origin: SettingOrigin::Variable(alias.name.to_owned()),

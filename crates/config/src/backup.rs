@@ -6,61 +6,87 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::alerts::SecretText;
+use crate::declaration::section;
 use crate::remote_bucket::{DEFAULT_REGION, invalid};
 use crate::{ConfigError, Keep, Period, RemoteBucket, values};
 
-/// The section `[backup]`: where and how often the store is copied.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct BackupSection {
-    /// Place of the backup of everything: the absolute path of a directory that all metadata nodes share, or
-    /// `s3://bucket/prefix`; may be empty.
-    pub destination: String,
-    /// Point of `destination` from which a store starts instead of empty: `latest`, a number or a time; may be empty.
-    pub restore_point: String,
-    /// Whether the metadata's backup is on the store's own disks.
-    pub on_disks: bool,
-    /// Time between two shipments of the log.
-    pub interval: Period,
-    /// Time between two snapshots.
-    pub snapshot_interval: Period,
-    /// Time between two backups of everything.
-    pub full_interval: Period,
-    /// Time within which each file of all backups of everything is read back; 0 for only on request.
-    pub verify_period: Period,
-    /// Time for which each backup of everything stays.
-    pub retention: Period,
-    /// Backups of everything that stay for longer.
-    pub keep: Keep,
-    /// Size that the backups of everything may reach, for the forecast of a full place; 0 if it is unknown.
-    pub capacity_bytes: u64,
-    /// Size of the old copies that are kept for the backup, above which conversions and transitions wait.
-    pub max_held_bytes: u64,
-    /// URL of the S3 server.
-    pub endpoint: String,
-    /// Region for the signatures of S3 requests.
-    pub region: String,
-    /// Access key for the S3 server.
-    pub access_key: String,
-    /// Secret key for the S3 server, which only the store keeps.
-    #[serde(skip)]
-    pub secret_key: SecretText,
-    /// File with the secret key for the S3 server.
-    pub secret_key_file: PathBuf,
-    /// File with the CA certificates of the S3 server; empty for those of the system.
-    pub ca_file: PathBuf,
-    /// Credentials file of the AWS CLI, in place of `access_key`.
-    pub credentials_file: PathBuf,
-    /// File with a token that is exchanged for sessions, in place of `access_key`.
-    pub web_identity_token_file: PathBuf,
-    /// Role of the web identity.
-    pub role_arn: String,
-    /// URL of the token service; empty for `endpoint`.
-    pub sts_address: String,
-    /// URL of an HTTP proxy; empty for direct connections.
-    pub proxy: String,
-    /// File with `user:password` for the proxy.
-    pub proxy_login_file: PathBuf,
+section! {
+    /// The section `[backup]`: where and how often the store is copied.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct BackupSection {
+        /// Place of the backup of everything: the absolute path of a directory that all metadata nodes share, or
+        /// `s3://bucket/prefix`; may be empty.
+        #[setting(Store, Public)]
+        pub destination: String,
+        /// Point of `destination` from which a store starts instead of empty: `latest`, a number or a time; may be
+        /// empty.
+        #[setting(Node, Public)]
+        pub restore_point: String,
+        /// Whether the metadata's backup is on the store's own disks.
+        #[setting(Node, Public)]
+        pub on_disks: bool,
+        /// Time between two shipments of the log.
+        #[setting(Node, Public)]
+        pub interval: Period,
+        /// Time between two snapshots.
+        #[setting(Node, Public)]
+        pub snapshot_interval: Period,
+        /// Time between two backups of everything.
+        #[setting(Store, Public, is_schedule = true)]
+        pub full_interval: Period,
+        /// Time within which each file of all backups of everything is read back; 0 for only on request.
+        #[setting(Store, Public, is_schedule = true)]
+        pub verify_period: Period,
+        /// Time for which each backup of everything stays.
+        #[setting(Store, Public, is_schedule = true)]
+        pub retention: Period,
+        /// Backups of everything that stay for longer.
+        #[setting(Store, Public, is_schedule = true)]
+        pub keep: Keep,
+        /// Size that the backups of everything may reach, for the forecast of a full place; 0 if it is unknown.
+        #[setting(Store, Public, is_schedule = true)]
+        pub capacity_bytes: u64,
+        /// Size of the old copies that are kept for the backup, above which conversions and transitions wait.
+        #[setting(Node, Public)]
+        pub max_held_bytes: u64,
+        /// URL of the S3 server.
+        #[setting(Store, Public)]
+        pub endpoint: String,
+        /// Region for the signatures of S3 requests.
+        #[setting(Store, Public)]
+        pub region: String,
+        /// Access key for the S3 server.
+        #[setting(Store, Public)]
+        pub access_key: String,
+        /// Secret key for the S3 server, which only the store keeps.
+        #[setting(StoreOnly, Secret, sent_to = &["endpoint"], login = Some("access_key"))]
+        pub secret_key: SecretText,
+        /// File with the secret key for the S3 server.
+        #[setting(Store, SecretFile, sent_to = &["endpoint"], login = Some("access_key"), file_of = Some("secret_key"))]
+        pub secret_key_file: PathBuf,
+        /// File with the CA certificates of the S3 server; empty for those of the system.
+        #[setting(Store, Public)]
+        pub ca_file: PathBuf,
+        /// Credentials file of the AWS CLI, in place of `access_key`.
+        #[setting(Store, SecretFile, sent_to = &["endpoint"])]
+        pub credentials_file: PathBuf,
+        /// File with a token that is exchanged for sessions, in place of `access_key`.
+        #[setting(Store, SecretFile, sent_to = &["sts_address", "endpoint"])]
+        pub web_identity_token_file: PathBuf,
+        /// Role of the web identity.
+        #[setting(Store, Public)]
+        pub role_arn: String,
+        /// URL of the token service; empty for `endpoint`.
+        #[setting(Store, Public)]
+        pub sts_address: String,
+        /// URL of an HTTP proxy; empty for direct connections.
+        #[setting(Store, Public)]
+        pub proxy: String,
+        /// File with `user:password` for the proxy.
+        #[setting(Store, SecretFile, sent_to = &["proxy"])]
+        pub proxy_login_file: PathBuf,
+    }
 }
 
 /// Parsed form of `backup.destination`.

@@ -9,49 +9,67 @@ use cairn_types::cluster::{Profile, is_node_name};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Runtime;
 
+use crate::declaration::section;
 use crate::{Config, ConfigError, Period};
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
-#[serde(deny_unknown_fields, default)]
-pub struct NodeSection {
-    /// Name of this process: 1 to 63 characters of a-z, 0-9, `-` and `.`, unique among the processes of its
-    /// role.
-    pub name: String,
-    /// Address on which this process listens for other roles, as `host:port`. Not used by `cairn gateway`.
-    pub address: String,
-    /// Address at which other roles reach this process, if it differs from `node.address`.
-    pub(crate) advertise: String,
-    /// Failure zone of this node, such as a room or a rack. The shards of an object are spread over zones.
-    pub zone: String,
-    /// Name of the machine, if several nodes share one. The shards of an object are spread over machines.
-    pub host: String,
-    /// Number of threads that serve requests, at most 1,024. 0 means one per CPU. Fewer threads are more
-    /// efficient if many processes share a machine.
-    pub(crate) worker_threads: u16,
-    /// Directory in which a gateway remembers the metadata nodes. Default: the variable `STATE_DIRECTORY`, which
-    /// systemd sets.
-    state_directory: PathBuf,
+section! {
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct NodeSection {
+        /// Name of this process: 1 to 63 characters of a-z, 0-9, `-` and `.`, unique among the processes of its
+        /// role.
+        #[setting(Node, Public)]
+        pub name: String,
+        /// Address on which this process listens for other roles, as `host:port`. Not used by `cairn gateway`.
+        #[setting(Node, Public)]
+        pub address: String,
+        /// Address at which other roles reach this process, if it differs from `node.address`.
+        #[setting(Node, Public)]
+        pub(crate) advertise: String,
+        /// Failure zone of this node, such as a room or a rack. The shards of an object are spread over zones.
+        #[setting(Node, Public)]
+        pub zone: String,
+        /// Name of the machine, if several nodes share one. The shards of an object are spread over machines.
+        #[setting(Node, Public)]
+        pub host: String,
+        /// Number of threads that serve requests, at most 1,024. 0 means one per CPU. Fewer threads are more
+        /// efficient if many processes share a machine.
+        #[setting(Node, Public)]
+        pub(crate) worker_threads: u16,
+        /// Directory in which a gateway remembers the metadata nodes. Default: the variable `STATE_DIRECTORY`, which
+        /// systemd sets.
+        #[setting(Node, Public)]
+        state_directory: PathBuf,
+    }
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct ClusterSection {
-    /// The cluster's initial metadata nodes, each as `name=host:port`. They create the cluster, and other
-    /// processes find the cluster through them.
-    pub members: Vec<String>,
-    /// File with the master key, which must be the same for all processes: 64 hexadecimal digits, or 32 bytes
-    /// in base64. Alternative: environment variable `CAIRN_MASTER_KEY`.
-    pub master_key_file: PathBuf,
-    /// Whether the process may start even if its master key decrypts none of the stored secrets.
-    pub replace_lost_master_key: bool,
-    /// Provisioning file that gateways apply after their start, and whenever its content changes.
-    pub provision_file: PathBuf,
-    /// Time after its last part at which an unfinished multipart upload is aborted; 0 means never. The default
-    /// applies only to stores that were created with it, and never had a longer time.
-    pub abort_uploads_after: Period,
-    /// Time for which a disk or storage node may be away before other disks take its place. The default outlasts the
-    /// reboot of a server, and adds little to a rebuild of hours.
-    pub away_grace: Period,
+section! {
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct ClusterSection {
+        /// The cluster's initial metadata nodes, each as `name=host:port`. They create the cluster, and other
+        /// processes find the cluster through them.
+        #[setting(Node, Public)]
+        pub members: Vec<String>,
+        /// File with the master key, which must be the same for all processes: 64 hexadecimal digits, or 32 bytes
+        /// in base64. Alternative: environment variable `CAIRN_MASTER_KEY`.
+        #[setting(Node, SecretFile)]
+        pub master_key_file: PathBuf,
+        /// Whether the process may start even if its master key decrypts none of the stored secrets.
+        #[setting(Node, Public)]
+        pub replace_lost_master_key: bool,
+        /// Provisioning file that gateways apply after their start, and whenever its content changes.
+        #[setting(Node, Public)]
+        pub provision_file: PathBuf,
+        /// Time after its last part at which an unfinished multipart upload is aborted; 0 means never. The default
+        /// applies only to stores that were created with it, and never had a longer time.
+        #[setting(Node, Public)]
+        pub abort_uploads_after: Period,
+        /// Time for which a disk or storage node may be away before other disks take its place. The default outlasts
+        /// the reboot of a server, and adds little to a rebuild of hours.
+        #[setting(Node, Public)]
+        pub away_grace: Period,
+    }
 }
 
 impl Default for ClusterSection {
@@ -67,15 +85,19 @@ impl Default for ClusterSection {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct PoolSection {
-    /// Erasure profile such as `4+2` (data+parity). Empty selects a profile by the storage nodes and their
-    /// disks. A changed profile applies to new objects only.
-    pub profile: String,
-    /// Length of a cell for new objects: a multiple of 64, from 64 to 1,048,576. Small cells are slow, and
-    /// meant for tests.
-    pub cell_len_bytes: u32,
+section! {
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct PoolSection {
+        /// Erasure profile such as `4+2` (data+parity). Empty selects a profile by the storage nodes and their
+        /// disks. A changed profile applies to new objects only.
+        #[setting(Node, Public)]
+        pub profile: String,
+        /// Length of a cell for new objects: a multiple of 64, from 64 to 1,048,576. Small cells are slow, and
+        /// meant for tests.
+        #[setting(Node, Public)]
+        pub cell_len_bytes: u32,
+    }
 }
 
 impl Default for PoolSection {
@@ -87,14 +109,17 @@ impl Default for PoolSection {
     }
 }
 
-/// Settings that matter only until a new cluster accepts its first write. They have a section of their own, because
-/// earlier releases ignore the variables of an unknown section: the Helm chart must work with their images.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
-#[serde(deny_unknown_fields, default)]
-pub struct BootstrapSection {
-    /// Number of storage nodes with disks of the default class for which a new cluster waits before it creates its
-    /// first pool.
-    pub storage_nodes: u16,
+section! {
+    /// Settings that matter only until a new cluster accepts its first write. They have a section of their own, because
+    /// earlier releases ignore the variables of an unknown section: the Helm chart must work with their images.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct BootstrapSection {
+        /// Number of storage nodes with disks of the default class for which a new cluster waits before it creates its
+        /// first pool.
+        #[setting(Node, Public)]
+        pub storage_nodes: u16,
+    }
 }
 
 /// Entry of `cluster.members`.

@@ -10,30 +10,40 @@ use cairn_types::console_paths::is_reserved_path;
 use serde::{Deserialize, Serialize};
 
 use crate::ConfigError;
+use crate::declaration::section;
 
 /// Maximum length of the file with the token of the metrics, in bytes.
 const TOKEN_FILE_LEN_MAX: u64 = 4096;
 
 pub use base_url::{BaseUrl, UrlError};
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct ConsoleSection {
-    /// Address on which the web pages, health checks, metrics and the admin API listen.
-    pub address: SocketAddr,
-    /// Whether gateways and `cairn dev` serve the web pages.
-    pub pages: bool,
-    /// Whether policies of the default account can open the pages about the cluster, with `cairn:ViewCluster` and
-    /// `cairn:ChangeCluster`. Whoever may write policies there can then get these rights.
-    pub operator_policies: bool,
-    /// URL at which browsers reach the pages; empty for the host that each request names.
-    public_url: String,
-    /// URL at which browsers reach the S3 API; empty for the host name of the page with the S3 port.
-    s3_url: String,
-    /// File with the bearer token that `/metrics` requires; empty for none.
-    metrics_token_file: PathBuf,
-    /// Whether other machines may read `/metrics` if no token is set.
-    pub public_metrics: bool,
+section! {
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct ConsoleSection {
+        /// Address on which the web pages, health checks, metrics and the admin API listen.
+        #[setting(Node, Public)]
+        pub address: SocketAddr,
+        /// Whether gateways and `cairn dev` serve the web pages.
+        #[setting(Node, Public)]
+        pub pages: bool,
+        /// Whether policies of the default account can open the pages about the cluster, with `cairn:ViewCluster` and
+        /// `cairn:ChangeCluster`. Whoever may write policies there can then get these rights.
+        #[setting(Node, Public)]
+        pub operator_policies: bool,
+        /// URL at which browsers reach the pages; empty for the host that each request names.
+        #[setting(Node, Public)]
+        public_url: String,
+        /// URL at which browsers reach the S3 API; empty for the host name of the page with the S3 port.
+        #[setting(Node, Public)]
+        s3_url: String,
+        /// File with the bearer token that `/metrics` requires; empty for none.
+        #[setting(Node, SecretFile)]
+        metrics_token_file: PathBuf,
+        /// Whether other machines may read `/metrics` if no token is set.
+        #[setting(Node, Public)]
+        pub public_metrics: bool,
+    }
 }
 
 impl ConsoleSection {

@@ -6,51 +6,70 @@ use std::path::PathBuf;
 use cairn_s3::cors::Pattern;
 use serde::{Deserialize, Serialize};
 
+use crate::declaration::section;
 use crate::{Config, LogOutputName, RootKeys, Toggle};
 
 /// Host names under which a browser reaches its own machine.
 const LOOPBACK_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "each field is an independent setting"
-)]
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct DevSection {
-    /// Data directories, one per disk.
-    pub(crate) directories: Vec<PathBuf>,
-    /// Erasure profile such as `4+2` (data+parity). Empty selects a profile by the number of directories. A
-    /// changed profile applies to new objects only.
-    pub(crate) profile: String,
-    /// Whether the process runs in the container image. This selects other defaults, and drop-in mode for `cairn dev`.
-    pub container: bool,
-    /// Whether all data is kept in memory and lost when the server stops.
-    pub in_memory: bool,
-    /// Memory in bytes that the process may use with `dev.in_memory`. 0 means the memory limit of the process's
-    /// control group, or else the memory of the machine.
-    pub memory_limit_bytes: u64,
-    /// Buckets that are created at startup if they are missing, each as `name` or `name:policy`.
-    pub default_buckets: Vec<String>,
-    /// Whether a missing bucket is created when a request first uses it.
-    pub auto_create_buckets: bool,
-    /// Origins of the web pages that may use buckets without CORS rules. Each may have one `*`. Drop-in mode
-    /// defaults to all origins, or with well-known keys to those on loopback.
-    cors_origins: Vec<String>,
-    /// TOML or YAML file with users and buckets, which is applied at startup and on SIGHUP.
-    pub(crate) provision_file: PathBuf,
-    /// Directory with provisioning files and shell scripts, which are applied and run at startup.
-    pub init_directory: PathBuf,
-    /// File with rules that make selected requests fail on purpose.
-    pub faults_file: PathBuf,
-    /// Whether the calls that reset the store and change the fault rules are enabled.
-    pub(crate) test_controls: Toggle,
-    /// Additional ports of the S3 API, on the same interface as `s3.address`.
-    pub extra_ports: Vec<u16>,
-    /// Whether the console listens on the interface in `console.address`. If not, it listens on loopback.
-    pub expose_console: bool,
-    /// URL at which clients reach the S3 API. It is only shown in the startup banner.
-    pub(crate) public_url: String,
+section! {
+    #[expect(
+        clippy::struct_excessive_bools,
+        reason = "each field is an independent setting"
+    )]
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct DevSection {
+        /// Data directories, one per disk.
+        #[setting(Node, Public)]
+        pub(crate) directories: Vec<PathBuf>,
+        /// Erasure profile such as `4+2` (data+parity). Empty selects a profile by the number of directories. A
+        /// changed profile applies to new objects only.
+        #[setting(Node, Public)]
+        pub(crate) profile: String,
+        /// Whether the process runs in the container image. This selects other defaults, and drop-in mode for `cairn
+        /// dev`.
+        #[setting(Node, Public)]
+        pub container: bool,
+        /// Whether all data is kept in memory and lost when the server stops.
+        #[setting(Node, Public)]
+        pub in_memory: bool,
+        /// Memory in bytes that the process may use with `dev.in_memory`. 0 means the memory limit of the process's
+        /// control group, or else the memory of the machine.
+        #[setting(Node, Public)]
+        pub memory_limit_bytes: u64,
+        /// Buckets that are created at startup if they are missing, each as `name` or `name:policy`.
+        #[setting(Node, Public)]
+        pub default_buckets: Vec<String>,
+        /// Whether a missing bucket is created when a request first uses it.
+        #[setting(Node, Public)]
+        pub auto_create_buckets: bool,
+        /// Origins of the web pages that may use buckets without CORS rules. Each may have one `*`. Drop-in mode
+        /// defaults to all origins, or with well-known keys to those on loopback.
+        #[setting(Node, Public)]
+        cors_origins: Vec<String>,
+        /// TOML or YAML file with users and buckets, which is applied at startup and on SIGHUP.
+        #[setting(Node, Public)]
+        pub(crate) provision_file: PathBuf,
+        /// Directory with provisioning files and shell scripts, which are applied and run at startup.
+        #[setting(Node, Public)]
+        pub init_directory: PathBuf,
+        /// File with rules that make selected requests fail on purpose.
+        #[setting(Node, Public)]
+        pub faults_file: PathBuf,
+        /// Whether the calls that reset the store and change the fault rules are enabled.
+        #[setting(Node, Public)]
+        pub(crate) test_controls: Toggle,
+        /// Additional ports of the S3 API, on the same interface as `s3.address`.
+        #[setting(Node, Public)]
+        pub extra_ports: Vec<u16>,
+        /// Whether the console listens on the interface in `console.address`. If not, it listens on loopback.
+        #[setting(Node, Public)]
+        pub expose_console: bool,
+        /// URL at which clients reach the S3 API. It is only shown in the startup banner.
+        #[setting(Node, Public)]
+        pub(crate) public_url: String,
+    }
 }
 
 impl Default for DevSection {

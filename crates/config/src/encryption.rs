@@ -8,33 +8,46 @@ use cairn_types::key_names::key_name;
 use http::Uri;
 use serde::{Deserialize, Serialize};
 
+use crate::declaration::section;
 use crate::remote_bucket::invalid;
 use crate::{ConfigError, values};
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct EncryptionSection {
-    /// Whether objects are encrypted if neither the request nor the bucket calls for it.
-    pub enabled: bool,
-    /// Name, alias or ARN of the key for SSE-KMS requests that name none; empty for the built-in key.
-    pub default_kms_key: String,
-    /// Entries `KEY=OWNER`, each of which gives a key to an account, a standalone user, or `*`.
-    pub key_owners: Vec<String>,
+section! {
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct EncryptionSection {
+        /// Whether objects are encrypted if neither the request nor the bucket calls for it.
+        #[setting(Node, Public)]
+        pub enabled: bool,
+        /// Name, alias or ARN of the key for SSE-KMS requests that name none; empty for the built-in key.
+        #[setting(Node, Public)]
+        pub default_kms_key: String,
+        /// Entries `KEY=OWNER`, each of which gives a key to an account, a standalone user, or `*`.
+        #[setting(Node, Public)]
+        pub key_owners: Vec<String>,
+    }
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct VaultSection {
-    /// URL of the server; empty if there is none.
-    address: String,
-    /// File with the token, which is read for each call.
-    pub token_file: PathBuf,
-    /// Path of the transit engine.
-    mount: String,
-    /// Namespace of the engine; empty for none.
-    namespace: String,
-    /// File with the CA certificates of the server; empty for those of the system.
-    pub ca_file: PathBuf,
+section! {
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct VaultSection {
+        /// URL of the server; empty if there is none.
+        #[setting(Node, Public)]
+        address: String,
+        /// File with the token, which is read for each call.
+        #[setting(Node, SecretFile)]
+        pub token_file: PathBuf,
+        /// Path of the transit engine.
+        #[setting(Node, Public)]
+        mount: String,
+        /// Namespace of the engine; empty for none.
+        #[setting(Node, Public)]
+        namespace: String,
+        /// File with the CA certificates of the server; empty for those of the system.
+        #[setting(Node, Public)]
+        pub ca_file: PathBuf,
+    }
 }
 
 impl Default for EncryptionSection {

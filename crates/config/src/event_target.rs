@@ -11,29 +11,36 @@ use cairn_runtime::Secret;
 pub use address::{Address, split_login};
 pub use kind::Kind;
 
-/// All keys of `[events.targets.NAME]`. A key precedes the keys that are its suffix. Those that end in `_file`
+use crate::declaration::{Declaration, declare};
+
+/// Key for the password, token or secret key of a target in the store. A configuration file names a file instead.
+pub(crate) const SECRET: &str = "secret";
+
+/// All settings of `[events.targets.NAME]`. A key precedes the keys that are its suffix. Those that end in `_file`
 /// are paths.
-pub(crate) const KEYS: &[&str] = &[
-    "type",
-    "url",
-    "accounts",
-    "ca_file",
-    "cert_file",
-    "secret_key_file",
-    "key_file",
-    "username",
-    "password_file",
-    "token_file",
-    "batch_size",
-    "topic",
-    "sasl_mechanism",
-    "subject",
-    "exchange",
-    "routing_key",
-    "stream",
-    "table",
-    "region",
-    "access_key",
+#[rustfmt::skip]
+pub(crate) const DECLARATIONS: &[Declaration] = &[
+    declare!("type", Store, Public),
+    declare!("url", Store, Secret),
+    declare!("accounts", Store, Public),
+    declare!("ca_file", Store, Public),
+    declare!("cert_file", Store, SecretFile),
+    declare!("secret_key_file", Store, SecretFile, sent_to = &["url"], login = Some("access_key"), file_of = Some(SECRET)),
+    declare!("key_file", Store, SecretFile),
+    declare!("username", Store, Public),
+    declare!("password_file", Store, SecretFile, sent_to = &["url"], file_of = Some(SECRET)),
+    declare!("token_file", Store, SecretFile, sent_to = &["url"], file_of = Some(SECRET)),
+    declare!("batch_size", Store, Public),
+    declare!("topic", Store, Public),
+    declare!("sasl_mechanism", Store, Public),
+    declare!("subject", Store, Public),
+    declare!("exchange", Store, Public),
+    declare!("routing_key", Store, Public),
+    declare!("stream", Store, Public),
+    declare!("table", Store, Public),
+    declare!("region", Store, Public),
+    declare!("access_key", Store, Public),
+    declare!(SECRET, StoreOnly, Secret, sent_to = &["url"]),
 ];
 
 /// Keys whose value is a list with commas between its items.
@@ -72,9 +79,9 @@ impl TargetSettings {
     /// # Panics
     /// When `key` is not a key of `[events.targets.NAME]`.
     pub fn set(&mut self, key: &str, value: String) {
-        let known = KEYS.iter().find(|known| **known == key);
-        self.values
-            .insert(known.expect("the caller takes the key from KEYS"), value);
+        let declared = DECLARATIONS.iter().find(|declared| declared.key == key);
+        let declared = declared.expect("the caller passes a declared key");
+        self.values.insert(declared.key, value);
     }
 
     /// Stores a password or token, which applies if no file with a secret is set.

@@ -2,17 +2,14 @@
 
 use cairn_runtime::Secret;
 
-use crate::event_target::{KEYS, LIST_KEYS};
+use crate::event_target::{DECLARATIONS, LIST_KEYS, SECRET};
 use crate::named::{Family, plain};
 use crate::{Config, ConfigError, values};
-
-/// Key for the password, token or secret key of a target in the store. A configuration file names a file instead.
-pub(super) const SECRET: &str = "secret";
 
 pub(super) const TARGETS: Family = Family {
     section: "events.targets",
     noun: "target",
-    keys: KEYS,
+    declarations: || DECLARATIONS.to_vec(),
     lists: LIST_KEYS,
     set: |config, name, key, typed| {
         let target = config.targets.entry(name.to_owned()).or_default();

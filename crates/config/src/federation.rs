@@ -6,6 +6,7 @@ use cairn_runtime::{Secret, text};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
+use crate::declaration::section;
 use crate::named::{Family, plain};
 use crate::remote_bucket::invalid;
 use crate::{Config, ConfigError, Period, values};
@@ -16,18 +17,7 @@ const PASSWORD_LEN_MAX: u64 = 4096;
 pub(super) const OIDC: Family = Family {
     section: "oidc",
     noun: "provider",
-    keys: &[
-        "issuer",
-        "audiences",
-        "address",
-        "ca_file",
-        "token_file",
-        "jwks_file",
-        "client_id",
-        "client_secret_file",
-        "scopes",
-        "roles",
-    ],
+    declarations: || OidcSection::DECLARATIONS.to_vec(),
     lists: &["audiences", "scopes", "roles"],
     set: |config, name, key, typed| {
         let provider = config.oidc.entry(name.to_owned()).or_default();
@@ -48,49 +38,79 @@ pub(super) const OIDC: Family = Family {
     },
 };
 
-/// One section `[oidc.NAME]`. `cairn_federation::OidcConfig` describes the fields, and that crate checks them.
-#[expect(missing_docs, reason = "the fields are those of `OidcConfig`")]
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct OidcSection {
-    pub issuer: String,
-    pub audiences: Vec<String>,
-    pub address: String,
-    pub ca_file: PathBuf,
-    pub token_file: PathBuf,
-    pub jwks_file: PathBuf,
-    pub client_id: String,
-    pub client_secret_file: PathBuf,
-    pub scopes: Vec<String>,
-    pub roles: Vec<String>,
+section! {
+    /// One section `[oidc.NAME]`. `cairn_federation::OidcConfig` describes the fields, and that crate checks them.
+    #[expect(missing_docs, reason = "the fields are those of `OidcConfig`")]
+    #[derive(Debug, Clone, Default, PartialEq, Eq)]
+    pub struct OidcSection {
+        #[setting(Node, Public)]
+        pub issuer: String,
+        #[setting(Node, Public)]
+        pub audiences: Vec<String>,
+        #[setting(Node, Public)]
+        pub address: String,
+        #[setting(Node, Public)]
+        pub ca_file: PathBuf,
+        #[setting(Node, SecretFile)]
+        pub token_file: PathBuf,
+        #[setting(Node, Public)]
+        pub jwks_file: PathBuf,
+        #[setting(Node, Public)]
+        pub client_id: String,
+        #[setting(Node, SecretFile)]
+        pub client_secret_file: PathBuf,
+        #[setting(Node, Public)]
+        pub scopes: Vec<String>,
+        #[setting(Node, Public)]
+        pub roles: Vec<String>,
+    }
 }
 
-/// Settings of `cairn_federation::LdapConfig`, with a file in place of the password. Without `url`, there is no
-/// directory.
-#[expect(missing_docs, reason = "the fields are those of `LdapConfig`")]
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct LdapSection {
-    pub url: String,
-    pub insecure: bool,
-    pub ca_file: PathBuf,
-    pub bind_dn: String,
-    bind_password_file: PathBuf,
-    pub user_base: String,
-    pub user_filter: String,
-    pub username_attribute: String,
-    pub group_base: String,
-    pub group_filter: String,
-    pub roles: Vec<String>,
-    pub recheck_interval: Period,
+section! {
+    /// Settings of `cairn_federation::LdapConfig`, with a file in place of the password. Without `url`, there is no
+    /// directory.
+    #[expect(missing_docs, reason = "the fields are those of `LdapConfig`")]
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct LdapSection {
+        #[setting(Node, Public)]
+        pub url: String,
+        #[setting(Node, Public)]
+        pub insecure: bool,
+        #[setting(Node, Public)]
+        pub ca_file: PathBuf,
+        #[setting(Node, Public)]
+        pub bind_dn: String,
+        #[setting(Node, SecretFile)]
+        bind_password_file: PathBuf,
+        #[setting(Node, Public)]
+        pub user_base: String,
+        #[setting(Node, Public)]
+        pub user_filter: String,
+        #[setting(Node, Public)]
+        pub username_attribute: String,
+        #[setting(Node, Public)]
+        pub group_base: String,
+        #[setting(Node, Public)]
+        pub group_filter: String,
+        #[setting(Node, Public)]
+        pub roles: Vec<String>,
+        #[setting(Node, Public)]
+        pub recheck_interval: Period,
+    }
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct OutboundSection {
-    /// Internal addresses and networks to which requests for the URLs of users may go.
-    allowed_networks: Vec<String>,
-    /// File with the CA certificates of the servers; empty for those of the system.
-    pub ca_file: PathBuf,
+section! {
+    #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct OutboundSection {
+        /// Internal addresses and networks to which requests for the URLs of users may go.
+        #[setting(Node, Public)]
+        allowed_networks: Vec<String>,
+        /// File with the CA certificates of the servers; empty for those of the system.
+        #[setting(Node, Public)]
+        pub ca_file: PathBuf,
+    }
 }
 
 impl OutboundSection {

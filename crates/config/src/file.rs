@@ -76,7 +76,6 @@ fn parse(path: &Path, text: &str) -> Result<(Vec<Assignment>, Vec<NamedAssignmen
                     setting,
                     value,
                     origin,
-                    doubt: setting.doubt(&raw),
                 });
             }
         }

@@ -8,6 +8,7 @@ use cairn_s3::dialect::Dialect;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
+use crate::declaration::section;
 use crate::{ConfigError, Toggle, values};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,55 +27,75 @@ impl From<DialectName> for Dialect {
     }
 }
 
-/// The section `[s3]`: listener and behaviour of the S3 API.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
-pub struct S3Section {
-    /// Address on which the S3 API listens.
-    pub address: SocketAddr,
-    /// Region reported for all buckets. Fixed when the cluster is created.
-    pub region: String,
-    /// S3 implementation to imitate where implementations differ: `aws` or `ceph`. Must be the same for all
-    /// gateways of a cluster.
-    pub dialect: DialectName,
-    /// Domains for virtual-hosted-style requests, in which `bucket.domain` addresses a bucket.
-    pub domains: Vec<String>,
-    /// Whether requests with AWS Signature Version 2 are accepted: `on`, `off`, or `auto`, which is the same
-    /// as `on`, because boto3 and the AWS CLI presign with Version 2 in `us-east-1`.
-    pub signature_v2: Toggle,
-    /// Whether new buckets block public access, as on AWS. If so, a bucket policy or an ACL can grant access to
-    /// everybody only after `DeletePublicAccessBlock`.
-    pub block_public_access: bool,
-    /// Whether the root user's list of buckets includes those of other owners. `cairn serve` turns this on.
-    pub root_lists_all_buckets: bool,
-    /// Whether a user's list of buckets includes all that the user may use, also without `s3:ListAllMyBuckets`:
-    /// `on` or `off`. `auto` is the same as `on`.
-    pub list_usable_buckets: Toggle,
-    /// Whether MinIO's admin API and its stream of events are served: `on`, `off`, or `auto`, which serves them in
-    /// drop-in mode and after an import of identities.
-    pub minio_api: Toggle,
-    /// PEM file with the certificate of the server, followed by its intermediate certificates. Together with
-    /// `s3.tls_key_file`, it enables HTTPS instead of HTTP. Changed files are reloaded.
-    pub tls_certificate_file: PathBuf,
-    /// PEM file with the private key of `s3.tls_certificate_file`.
-    pub tls_key_file: PathBuf,
-    /// Whether other machines may send the keys of SSE-C over plain HTTP. `cairn dev` turns this on.
-    pub allow_sse_c_without_tls: bool,
-    /// Maximum number of open client connections, 1 or more. A low limit of open files may reduce it.
-    pub max_connections: usize,
-    /// Idle timeout for request bodies in milliseconds, 100 or more. A request is aborted if less than 4 KiB
-    /// of its body arrive in this time.
-    pub idle_timeout_ms: u64,
-    /// Time in milliseconds for which new connections are still accepted after SIGTERM. Meanwhile `/-/ready`
-    /// returns 503, so that load balancers stop sending requests to this process.
-    pub drain_delay_ms: u64,
-    /// Addresses and networks of the proxies that may report the address and the protocol of a client.
-    pub trusted_proxies: Vec<String>,
-    /// Whether connections from `s3.trusted_proxies` begin with a PROXY header.
-    pub proxy_protocol: bool,
-    /// Whether the metrics count requests, errors and bytes for each bucket and each owner.
-    pub usage_metrics: bool,
+section! {
+    /// The section `[s3]`: listener and behaviour of the S3 API.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
+    pub struct S3Section {
+        /// Address on which the S3 API listens.
+        #[setting(Node, Public)]
+        pub address: SocketAddr,
+        /// Region reported for all buckets. Fixed when the cluster is created.
+        #[setting(Node, Public)]
+        pub region: String,
+        /// S3 implementation to imitate where implementations differ: `aws` or `ceph`. Must be the same for all
+        /// gateways of a cluster.
+        #[setting(Node, Public)]
+        pub dialect: DialectName,
+        /// Domains for virtual-hosted-style requests, in which `bucket.domain` addresses a bucket.
+        #[setting(Node, Public)]
+        pub domains: Vec<String>,
+        /// Whether requests with AWS Signature Version 2 are accepted: `on`, `off`, or `auto`, which is the same
+        /// as `on`, because boto3 and the AWS CLI presign with Version 2 in `us-east-1`.
+        #[setting(Node, Public)]
+        pub signature_v2: Toggle,
+        /// Whether new buckets block public access, as on AWS. If so, a bucket policy or an ACL can grant access to
+        /// everybody only after `DeletePublicAccessBlock`.
+        #[setting(Node, Public)]
+        pub block_public_access: bool,
+        /// Whether the root user's list of buckets includes those of other owners. `cairn serve` turns this on.
+        #[setting(Node, Public)]
+        pub root_lists_all_buckets: bool,
+        /// Whether a user's list of buckets includes all that the user may use, also without `s3:ListAllMyBuckets`:
+        /// `on` or `off`. `auto` is the same as `on`.
+        #[setting(Node, Public)]
+        pub list_usable_buckets: Toggle,
+        /// Whether MinIO's admin API and its stream of events are served: `on`, `off`, or `auto`, which serves them in
+        /// drop-in mode and after an import of identities.
+        #[setting(Node, Public)]
+        pub minio_api: Toggle,
+        /// PEM file with the certificate of the server, followed by its intermediate certificates. Together with
+        /// `s3.tls_key_file`, it enables HTTPS instead of HTTP. Changed files are reloaded.
+        #[setting(Node, Public)]
+        pub tls_certificate_file: PathBuf,
+        /// PEM file with the private key of `s3.tls_certificate_file`.
+        #[setting(Node, SecretFile)]
+        pub tls_key_file: PathBuf,
+        /// Whether other machines may send the keys of SSE-C over plain HTTP. `cairn dev` turns this on.
+        #[setting(Node, Public)]
+        pub allow_sse_c_without_tls: bool,
+        /// Maximum number of open client connections, 1 or more. A low limit of open files may reduce it.
+        #[setting(Node, Public)]
+        pub max_connections: usize,
+        /// Idle timeout for request bodies in milliseconds, 100 or more. A request is aborted if less than 4 KiB
+        /// of its body arrive in this time.
+        #[setting(Node, Public)]
+        pub idle_timeout_ms: u64,
+        /// Time in milliseconds for which new connections are still accepted after SIGTERM. Meanwhile `/-/ready`
+        /// returns 503, so that load balancers stop sending requests to this process.
+        #[setting(Node, Public)]
+        pub drain_delay_ms: u64,
+        /// Addresses and networks of the proxies that may report the address and the protocol of a client.
+        #[setting(Node, Public)]
+        pub trusted_proxies: Vec<String>,
+        /// Whether connections from `s3.trusted_proxies` begin with a PROXY header.
+        #[setting(Node, Public)]
+        pub proxy_protocol: bool,
+        /// Whether the metrics count requests, errors and bytes for each bucket and each owner.
+        #[setting(Node, Public)]
+        pub usage_metrics: bool,
+    }
 }
 
 impl S3Section {

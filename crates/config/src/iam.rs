@@ -2,30 +2,50 @@
 
 use serde::{Deserialize, Serialize};
 
-/// One setting for each field of `cairn_identity::Limits`, which describes them.
-#[expect(
-    clippy::struct_field_names,
-    reason = "the fields are the names of the settings"
-)]
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct IamSection {
-    pub max_users: usize,
-    pub max_groups: usize,
-    pub max_roles: usize,
-    pub max_policies: usize,
-    pub max_providers: usize,
-    pub max_keys_per_user: usize,
-    pub max_groups_per_user: usize,
-    pub max_attached_policies: usize,
-    pub max_user_inline_bytes: usize,
-    pub max_group_inline_bytes: usize,
-    pub max_role_inline_bytes: usize,
-    pub max_managed_policy_bytes: usize,
-    pub max_trust_policy_bytes: usize,
-    pub max_account_bytes: usize,
-    pub max_buckets: usize,
-    pub max_bucket_settings_bytes: usize,
+use crate::declaration::section;
+
+section! {
+    /// One setting for each field of `cairn_identity::Limits`, which describes them.
+    #[expect(
+        clippy::struct_field_names,
+        reason = "the fields are the names of the settings"
+    )]
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct IamSection {
+        #[setting(Node, Public)]
+        pub max_users: usize,
+        #[setting(Node, Public)]
+        pub max_groups: usize,
+        #[setting(Node, Public)]
+        pub max_roles: usize,
+        #[setting(Node, Public)]
+        pub max_policies: usize,
+        #[setting(Node, Public)]
+        pub max_providers: usize,
+        #[setting(Node, Public)]
+        pub max_keys_per_user: usize,
+        #[setting(Node, Public)]
+        pub max_groups_per_user: usize,
+        #[setting(Node, Public)]
+        pub max_attached_policies: usize,
+        #[setting(Node, Public)]
+        pub max_user_inline_bytes: usize,
+        #[setting(Node, Public)]
+        pub max_group_inline_bytes: usize,
+        #[setting(Node, Public)]
+        pub max_role_inline_bytes: usize,
+        #[setting(Node, Public)]
+        pub max_managed_policy_bytes: usize,
+        #[setting(Node, Public)]
+        pub max_trust_policy_bytes: usize,
+        #[setting(Node, Public)]
+        pub max_account_bytes: usize,
+        #[setting(Node, Public)]
+        pub max_buckets: usize,
+        #[setting(Node, Public)]
+        pub max_bucket_settings_bytes: usize,
+    }
 }
 
 impl Default for IamSection {

@@ -18,6 +18,7 @@
 //! - `toml_file` parses TOML, with advice for syntax errors and mistyped names.
 //! - `environment` reads the variables whose names begin with `CAIRN_`.
 //! - `aliases` translates the variables and flags of other S3 servers.
+//! - `declaration` has the scope and the secrecy that each field of a section declares.
 //! - `settings` looks settings up by name, and converts input to the type of each.
 //! - `named` handles sections that the operator names, such as `[tiers.NAME]`.
 //! - `values` parses single values, such as booleans, sizes and addresses.
@@ -64,6 +65,7 @@ mod aliases;
 mod backup;
 mod cluster;
 mod console;
+mod declaration;
 mod dev;
 mod disk_classes;
 mod encryption;
@@ -146,96 +148,97 @@ pub use website::WebsiteSection;
 /// Minimum of `engine.budget_bytes`, enough for the bodies of a few requests with the widest erasure profile.
 pub const BUDGET_BYTES_MIN: u64 = 32 * 1024 * 1024;
 
-/// All settings, by section. `Default` has the default values.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
-#[serde(deny_unknown_fields, default)]
-pub struct Config {
-    /// Logging.
-    pub log: LogSection,
-    /// The S3 API.
-    pub s3: S3Section,
-    /// The active storage API, and the reductions that it computes.
-    pub active_storage: ActiveStorageSection,
-    /// Console: web pages, health checks, metrics and the admin API.
-    pub console: ConsoleSection,
-    /// Static websites.
-    pub website: WebsiteSection,
-    /// Metadata nodes.
-    pub meta: MetaSection,
-    /// Backups of everything, and of the metadata.
-    pub backup: BackupSection,
-    /// Storage nodes and their disks.
-    pub storage: StorageSection,
-    /// Object I/O.
-    pub engine: EngineSection,
-    /// Background removal of data.
-    pub workers: WorkersSection,
-    /// Settings of a single server.
-    pub serve: ServeSection,
-    /// Settings of `cairn dev`.
-    pub dev: DevSection,
-    /// Identity and addresses of this process in a cluster.
-    pub node: NodeSection,
-    /// Settings that all processes of a cluster share.
-    pub cluster: ClusterSection,
-    /// TLS between the processes of a cluster.
-    pub tls: TlsSection,
-    /// Pool for new objects of a cluster.
-    pub pool: PoolSection,
-    /// First start of a cluster.
-    pub bootstrap: BootstrapSection,
-    /// Encryption of objects.
-    pub encryption: EncryptionSection,
-    /// Provider of keys outside the cluster.
-    pub vault: VaultSection,
-    /// Lifecycle rules.
-    pub lifecycle: LifecycleSection,
-    /// Limits of IAM.
-    pub iam: IamSection,
-    /// Directory for logins with a password.
-    pub ldap: LdapSection,
-    /// Requests to URLs that users have given.
-    pub outbound: OutboundSection,
-    /// Server access logs of buckets.
-    pub access_log: AccessLogSection,
-    /// Audit log.
-    pub audit: AuditSection,
-    /// Delivery of alerts.
-    pub alerts: AlertsSection,
-    /// Webhooks for alerts by name, which the module `alerts` reads.
-    #[serde(skip)]
-    pub webhooks: BTreeMap<String, WebhookSection>,
-    /// Receivers of events by name, which the module `events` reads.
-    #[serde(skip)]
-    pub targets: BTreeMap<String, TargetSettings>,
-    /// Servers for replicas by name, which the module `replication` reads.
-    #[serde(skip)]
-    pub remotes: BTreeMap<String, RemoteSection>,
-    /// OIDC providers by name, which the module `federation` reads.
-    #[serde(skip)]
-    pub oidc: BTreeMap<String, OidcSection>,
-    /// Cold tiers by name, which the module `tiers` reads.
-    #[serde(skip)]
-    pub tiers: BTreeMap<String, RemoteBucket>,
-    /// Files from which these settings and the root keys were read.
-    #[serde(skip)]
-    pub start_files: StartFiles,
-    /// Configuration file; `None` if there is none that could be read again.
-    #[serde(skip)]
-    pub loaded_file: Option<LoadedFile>,
-    #[serde(skip)]
-    origins: SettingOrigins,
-    /// Typed values of the settings in named sections, by their full names.
-    #[serde(skip)]
-    named_values: BTreeMap<String, Secret<String>>,
-    /// Problems that were found before logging started, and that do not stop the start.
-    #[serde(skip)]
-    warnings: Vec<String>,
-    /// Warnings about values that have a second reading.
-    #[serde(skip)]
-    doubts: Vec<String>,
-    #[serde(skip)]
-    mode: Mode,
+declaration::sections! {
+    /// All settings, by section. `Default` has the default values.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct Config {
+        /// Logging.
+        pub log: LogSection,
+        /// The S3 API.
+        pub s3: S3Section,
+        /// The active storage API, and the reductions that it computes.
+        pub active_storage: ActiveStorageSection,
+        /// Console: web pages, health checks, metrics and the admin API.
+        pub console: ConsoleSection,
+        /// Static websites.
+        pub website: WebsiteSection,
+        /// Metadata nodes.
+        pub meta: MetaSection,
+        /// Backups of everything, and of the metadata.
+        pub backup: BackupSection,
+        /// Storage nodes and their disks.
+        pub storage: StorageSection,
+        /// Object I/O.
+        pub engine: EngineSection,
+        /// Background removal of data.
+        pub workers: WorkersSection,
+        /// Settings of a single server.
+        pub serve: ServeSection,
+        /// Settings of `cairn dev`.
+        pub dev: DevSection,
+        /// Identity and addresses of this process in a cluster.
+        pub node: NodeSection,
+        /// Settings that all processes of a cluster share.
+        pub cluster: ClusterSection,
+        /// TLS between the processes of a cluster.
+        pub tls: TlsSection,
+        /// Pool for new objects of a cluster.
+        pub pool: PoolSection,
+        /// First start of a cluster.
+        pub bootstrap: BootstrapSection,
+        /// Encryption of objects.
+        pub encryption: EncryptionSection,
+        /// Provider of keys outside the cluster.
+        pub vault: VaultSection,
+        /// Lifecycle rules.
+        pub lifecycle: LifecycleSection,
+        /// Limits of IAM.
+        pub iam: IamSection,
+        /// Directory for logins with a password.
+        pub ldap: LdapSection,
+        /// Requests to URLs that users have given.
+        pub outbound: OutboundSection,
+        /// Server access logs of buckets.
+        pub access_log: AccessLogSection,
+        /// Audit log.
+        pub audit: AuditSection,
+        /// Delivery of alerts.
+        pub alerts: AlertsSection,
+    }
+    with {
+        /// Webhooks for alerts by name, which the module `alerts` reads.
+        #[serde(skip)]
+        pub webhooks: BTreeMap<String, WebhookSection>,
+        /// Receivers of events by name, which the module `events` reads.
+        #[serde(skip)]
+        pub targets: BTreeMap<String, TargetSettings>,
+        /// Servers for replicas by name, which the module `replication` reads.
+        #[serde(skip)]
+        pub remotes: BTreeMap<String, RemoteSection>,
+        /// OIDC providers by name, which the module `federation` reads.
+        #[serde(skip)]
+        pub oidc: BTreeMap<String, OidcSection>,
+        /// Cold tiers by name, which the module `tiers` reads.
+        #[serde(skip)]
+        pub tiers: BTreeMap<String, RemoteBucket>,
+        /// Files from which these settings and the root keys were read.
+        #[serde(skip)]
+        pub start_files: StartFiles,
+        /// Configuration file; `None` if there is none that could be read again.
+        #[serde(skip)]
+        pub loaded_file: Option<LoadedFile>,
+        #[serde(skip)]
+        origins: SettingOrigins,
+        /// Typed values of the settings in named sections, by their full names.
+        #[serde(skip)]
+        named_values: BTreeMap<String, Secret<String>>,
+        /// Problems that were found before logging started, and that do not stop the start.
+        #[serde(skip)]
+        warnings: Vec<String>,
+        #[serde(skip)]
+        mode: Mode,
+    }
 }
 
 /// Value of a setting that can be forced on or off, or be left to the server.

@@ -3,13 +3,17 @@
 use cairn_lifecycle::Day;
 use serde::{Deserialize, Serialize};
 
+use crate::declaration::section;
 use crate::{Config, ConfigError, Environment, Period};
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct LifecycleSection {
-    /// Length of a day in rules and restores. Shorter days are meant for tests.
-    day: Period,
+section! {
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct LifecycleSection {
+        /// Length of a day in rules and restores. Shorter days are meant for tests.
+        #[setting(Node, Public)]
+        day: Period,
+    }
 }
 
 impl Default for LifecycleSection {

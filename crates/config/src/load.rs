@@ -69,8 +69,6 @@ pub(super) struct Assignment {
     pub(super) setting: &'static Setting,
     pub(super) value: Value,
     pub(super) origin: SettingOrigin,
-    /// Warning that the typed value has a second reading.
-    pub(super) doubt: Option<String>,
 }
 
 /// Place in which a value was set.
@@ -92,7 +90,6 @@ pub(super) struct Draft {
     origins: SettingOrigins,
     /// Problems that do not stop the start.
     pub(super) warnings: Vec<String>,
-    doubts: Vec<String>,
 }
 
 impl Draft {
@@ -101,7 +98,6 @@ impl Draft {
             sections: Table::try_from(defaults).expect("the defaults are valid TOML values"),
             origins: SettingOrigins::new(),
             warnings: Vec::new(),
-            doubts: Vec::new(),
         }
     }
 
@@ -115,7 +111,6 @@ impl Draft {
         for one in assignments {
             one.setting.insert(&mut self.sections, one.value);
             self.origins.insert(one.setting.name.clone(), one.origin);
-            self.doubts.extend(one.doubt);
         }
     }
 }
@@ -188,7 +183,6 @@ impl Config {
             loaded_file,
             origins: draft.origins,
             warnings: draft.warnings,
-            doubts: draft.doubts,
             ..values.expect("each value was checked against its field")
         };
         config.assign_named(
@@ -238,9 +232,6 @@ impl Config {
         environment.log_warnings();
         for warning in &self.warnings {
             tracing::warn!(%warning, "ignored a setting of another S3 server");
-        }
-        for doubt in &self.doubts {
-            tracing::warn!(%doubt, "a setting can be read in two ways");
         }
         let region = &self.s3.region;
         if region.contains(char::is_uppercase) {

@@ -4,18 +4,25 @@ use cairn_runtime::trace::{LogFormat, LogOutput};
 use serde::{Deserialize, Serialize};
 
 use crate::Period;
+use crate::declaration::section;
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct LogSection {
-    /// Format of log lines: `text` or `json`.
-    pub format: LogFormatName,
-    /// Log filter in the syntax of the `tracing` crate, such as `info` or `warn,cairn_engine=debug`.
-    pub filter: String,
-    /// Stream to which log lines are written: `stderr` or `stdout`.
-    pub output: LogOutputName,
-    /// Time from which a request counts as slow, and is kept with its phases.
-    pub slow_request: Period,
+section! {
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct LogSection {
+        /// Format of log lines: `text` or `json`.
+        #[setting(Node, Public)]
+        pub format: LogFormatName,
+        /// Log filter in the syntax of the `tracing` crate, such as `info` or `warn,cairn_engine=debug`.
+        #[setting(Node, Public)]
+        pub filter: String,
+        /// Stream to which log lines are written: `stderr` or `stdout`.
+        #[setting(Node, Public)]
+        pub output: LogOutputName,
+        /// Time from which a request counts as slow, and is kept with its phases.
+        #[setting(Node, Public)]
+        pub slow_request: Period,
+    }
 }
 
 /// Value of `log.format`.

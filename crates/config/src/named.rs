@@ -6,6 +6,7 @@ use cairn_types::cluster::is_node_name;
 
 use crate::Config;
 use crate::alerts::WEBHOOKS;
+use crate::declaration::{Declaration, Scope};
 use crate::events::TARGETS;
 use crate::federation::OIDC;
 use crate::load::SettingOrigin;
@@ -25,8 +26,8 @@ pub(super) struct Family {
     pub(super) section: &'static str,
     /// Word for one named section in messages.
     pub(super) noun: &'static str,
-    /// All keys. A key precedes those that are its suffix.
-    pub(super) keys: &'static [&'static str],
+    /// Function that returns all settings of one section. A key precedes those that are its suffix.
+    pub(super) declarations: fn() -> Vec<Declaration>,
     /// Keys whose value is a list. The setter gets the items separated by commas.
     pub(super) lists: &'static [&'static str],
     pub(super) set: Setter,
@@ -50,17 +51,23 @@ pub(super) struct NamedAssignment {
 }
 
 impl Family {
-    /// Looks up a key of the section `name`. The error describes the valid names or keys.
-    pub(super) fn find(&self, name: &str, key: &str) -> Result<NamedSetting, String> {
-        let noun = self.noun;
+    /// Checks the name of a section. The error describes the valid names.
+    pub(super) fn check_name(&self, name: &str) -> Result<(), String> {
         // The name of a variable cannot have a dot.
         if !is_node_name(name) || name.contains('.') {
             return Err(format!(
-                "the name of a {noun} must be 1 to 63 characters of a-z, 0-9 and -, not {name:?}"
+                "the name of a {} must be 1 to 63 characters of a-z, 0-9 and -, not {name:?}",
+                self.noun
             ));
         }
-        let found = self.keys.iter().find(|known| **known == key);
-        let key = found.ok_or_else(|| format!("a {noun} has {}", self.key_names()))?;
+        Ok(())
+    }
+
+    /// Looks up a key that a file can have in the section `name`. The error describes the valid names or keys.
+    pub(super) fn find(&self, name: &str, key: &str) -> Result<NamedSetting, String> {
+        self.check_name(name)?;
+        let found = self.keys().into_iter().find(|known| *known == key);
+        let key = found.ok_or_else(|| format!("a {} has {}", self.noun, self.key_names()))?;
         Ok(NamedSetting {
             section: self.section,
             name: name.to_owned(),
@@ -72,8 +79,8 @@ impl Family {
     /// Looks up a variable by the end of its name, `<NAME>_<KEY>`. In the name, `_` stands for `-`.
     pub(super) fn of_variable(&self, rest: &str) -> Result<NamedSetting, String> {
         let rest = rest.to_ascii_lowercase();
-        let split = |&key| Some((rest.strip_suffix(key)?.strip_suffix('_')?, key));
-        match self.keys.iter().find_map(split) {
+        let split = |key: &'static str| Some((rest.strip_suffix(key)?.strip_suffix('_')?, key));
+        match self.keys().into_iter().find_map(split) {
             Some((name, key)) => self.find(&name.replace('_', "-"), key),
             None => Err(format!(
                 "write CAIRN_{}<NAME>_<KEY> with one of the keys {}",
@@ -88,8 +95,15 @@ impl Family {
         self.section.to_ascii_uppercase().replace('.', "_") + "_"
     }
 
+    /// Returns the keys that a file or a variable can have.
+    fn keys(&self) -> Vec<&'static str> {
+        let declarations = (self.declarations)().into_iter();
+        let in_files = declarations.filter(|declared| declared.scope != Scope::StoreOnly);
+        in_files.map(|declared| declared.key).collect()
+    }
+
     fn key_names(&self) -> String {
-        self.keys.join(", ")
+        self.keys().join(", ")
     }
 }
 

@@ -47,7 +47,7 @@ impl Period {
         if matches!(values::count(plain), Ok(1..)) {
             return Err(EXPECTED);
         }
-        let millis = values::duration(plain).map_err(|_| EXPECTED)?;
+        let millis = values::duration(&plain.to_lowercase()).map_err(|_| EXPECTED)?;
         Ok(Self {
             millis: millis.unsigned_abs(),
         })

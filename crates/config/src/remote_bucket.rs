@@ -5,43 +5,61 @@ use std::path::{Path, PathBuf};
 use http::Uri;
 
 use crate::alerts::SecretText;
+use crate::declaration::section;
 use crate::named::plain;
 use crate::{ConfigError, values};
 
 /// Region for signatures if none is configured.
 pub(super) const DEFAULT_REGION: &str = "us-east-1";
 
-/// Settings of a bucket as they were typed.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct RemoteBucket {
-    /// Section that has the settings, such as `backup` or `tiers.cold`.
-    pub section: String,
-    /// Bucket and prefix as `s3://bucket/prefix`.
-    pub(super) url: String,
-    /// URL of the server.
-    pub(super) endpoint: String,
-    /// Region for signatures.
-    pub region: String,
-    /// Access key id.
-    pub access_key: String,
-    /// Secret of `access_key`, which only the store keeps.
-    pub secret_key: SecretText,
-    /// Path of a file that contains the secret of `access_key`.
-    pub secret_key_file: PathBuf,
-    /// File with the CA certificates of the server; empty for those of the system.
-    pub ca_file: PathBuf,
-    /// Credentials file of the AWS CLI, in place of `access_key`.
-    pub credentials_file: PathBuf,
-    /// File with a token that is exchanged for sessions, in place of `access_key`.
-    pub web_identity_token_file: PathBuf,
-    /// Role of the web identity.
-    pub role_arn: String,
-    /// URL of the token service; empty for `endpoint`.
-    pub sts_address: String,
-    /// URL of an HTTP proxy; empty for direct connections.
-    pub proxy: String,
-    /// File with `user:password` for the proxy.
-    pub proxy_login_file: PathBuf,
+section! {
+    /// Settings of a bucket as they were typed.
+    #[derive(Debug, Clone, Default, PartialEq, Eq)]
+    pub struct RemoteBucket {
+        /// Bucket and prefix as `s3://bucket/prefix`.
+        #[setting(Store, Public)]
+        pub(super) url: String,
+        /// URL of the server.
+        #[setting(Store, Public)]
+        pub(super) endpoint: String,
+        /// Region for signatures.
+        #[setting(Store, Public)]
+        pub region: String,
+        /// Access key id.
+        #[setting(Store, Public)]
+        pub access_key: String,
+        /// Secret of `access_key`, which only the store keeps.
+        #[setting(StoreOnly, Secret, sent_to = &["endpoint"], login = Some("access_key"))]
+        pub secret_key: SecretText,
+        /// Path of a file that contains the secret of `access_key`.
+        #[setting(Store, SecretFile, sent_to = &["endpoint"], login = Some("access_key"), file_of = Some("secret_key"))]
+        pub secret_key_file: PathBuf,
+        /// File with the CA certificates of the server; empty for those of the system.
+        #[setting(Store, Public)]
+        pub ca_file: PathBuf,
+        /// Credentials file of the AWS CLI, in place of `access_key`.
+        #[setting(Store, SecretFile, sent_to = &["endpoint"])]
+        pub credentials_file: PathBuf,
+        /// File with a token that is exchanged for sessions, in place of `access_key`.
+        #[setting(Store, SecretFile, sent_to = &["sts_address", "endpoint"])]
+        pub web_identity_token_file: PathBuf,
+        /// Role of the web identity.
+        #[setting(Store, Public)]
+        pub role_arn: String,
+        /// URL of the token service; empty for `endpoint`.
+        #[setting(Store, Public)]
+        pub sts_address: String,
+        /// URL of an HTTP proxy; empty for direct connections.
+        #[setting(Store, Public)]
+        pub proxy: String,
+        /// File with `user:password` for the proxy.
+        #[setting(Store, SecretFile, sent_to = &["proxy"])]
+        pub proxy_login_file: PathBuf,
+    }
+    with {
+        /// Section that has the settings, such as `backup` or `tiers.cold`.
+        pub section: String,
+    }
 }
 
 /// Parsed form of a bucket's `url` and `endpoint`.

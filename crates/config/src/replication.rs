@@ -2,27 +2,19 @@
 
 use cairn_policy::CanonicalId;
 
+use crate::declaration::section;
 use crate::named::{Family, plain};
 use crate::{Config, ConfigError, RemoteBucket, values};
 
 pub(super) const REMOTES: Family = Family {
     section: "replication.remotes",
     noun: "remote",
-    keys: &[
-        "endpoint",
-        "region",
-        "access_key",
-        "secret_key_file",
-        "ca_file",
-        "credentials_file",
-        "web_identity_token_file",
-        "role_arn",
-        "sts_address",
-        "proxy",
-        "proxy_login_file",
-        "owners",
-        "sse_s3",
-    ],
+    declarations: || {
+        let mut declarations = [RemoteBucket::DECLARATIONS, RemoteSection::DECLARATIONS].concat();
+        // The rules of replication name the bucket.
+        declarations.retain(|declared| declared.key != "url");
+        declarations
+    },
     lists: &["owners"],
     set: |config, name, key, typed| {
         let entry = config.remotes.entry(name.to_owned());
@@ -41,14 +33,20 @@ pub(super) const REMOTES: Family = Family {
     },
 };
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RemoteSection {
-    /// Address and keys. The rules of replication name the bucket.
-    pub server: RemoteBucket,
-    /// Canonical ids of those besides the root user whose buckets may use the remote, or `*` for everybody.
-    pub owners: Vec<String>,
-    /// `always` or `never`; empty or `as-source` to request SSE-S3 for a copy if its source had requested it.
-    pub sse_s3: String,
+section! {
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct RemoteSection {
+        /// Canonical ids of those besides the root user whose buckets may use the remote, or `*` for everybody.
+        #[setting(Store, Public)]
+        pub owners: Vec<String>,
+        /// `always` or `never`; empty or `as-source` to request SSE-S3 for a copy if its source had requested it.
+        #[setting(Store, Public)]
+        pub sse_s3: String,
+    }
+    with {
+        /// Address and keys. The rules of replication name the bucket.
+        pub server: RemoteBucket,
+    }
 }
 
 impl Config {

@@ -4,26 +4,36 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use crate::declaration::section;
 use crate::{Config, Period};
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct AccessLogSection {
-    /// Age of its oldest line at which a log object is written, unless the bucket has a time of its own.
-    pub roll_time: Period,
-    /// Size at which a log object is written.
-    pub roll_bytes: u64,
+section! {
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct AccessLogSection {
+        /// Age of its oldest line at which a log object is written, unless the bucket has a time of its own.
+        #[setting(Node, Public)]
+        pub roll_time: Period,
+        /// Size at which a log object is written.
+        #[setting(Node, Public)]
+        pub roll_bytes: u64,
+    }
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct AuditSection {
-    /// File to which the records are appended.
-    pub file: PathBuf,
-    /// Whether the records are written to standard output.
-    pub stdout: bool,
-    /// Name of the target to which the records are sent.
-    pub target: String,
+section! {
+    #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct AuditSection {
+        /// File to which the records are appended.
+        #[setting(Node, Public)]
+        pub file: PathBuf,
+        /// Whether the records are written to standard output.
+        #[setting(Node, Public)]
+        pub stdout: bool,
+        /// Name of the target to which the records are sent.
+        #[setting(Node, Public)]
+        pub target: String,
+    }
 }
 
 impl Default for AccessLogSection {

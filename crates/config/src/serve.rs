@@ -8,6 +8,7 @@ use cairn_types::cluster::Profile;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::parse_profile;
+use crate::declaration::section;
 use crate::period::Period;
 use crate::settings::Setting;
 use crate::{Config, ConfigError};
@@ -47,24 +48,33 @@ pub(super) fn shared_setting(key: &str) -> Option<&'static Setting> {
         .then(|| Setting::named(&format!("cluster.{key}")))
 }
 
-/// Settings of `cairn serve`, which `cairn dev` reads too. They override those of `[dev]` with the same names.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct ServeSection {
-    /// Data directories, one per disk.
-    directories: Vec<PathBuf>,
-    /// Directories that hold the copies of the metadata, one per disk. If empty, data directories hold them.
-    pub meta_directories: Vec<PathBuf>,
-    /// Directory apart from the disks, for generated root keys and the record of which disks are up to date.
-    pub state_directory: PathBuf,
-    /// Erasure profile such as `4+2`. Empty selects a profile by the number of directories.
-    profile: String,
-    /// TOML or YAML file with users and buckets, which is applied at startup and on SIGHUP.
-    provision_file: PathBuf,
-    /// URL at which clients reach the S3 API.
-    public_url: String,
-    /// Longest time for which an idle server leaves its disks alone; zero if it checks them all the time.
-    disk_sleep: Period,
+section! {
+    /// Settings of `cairn serve`, which `cairn dev` reads too. They override those of `[dev]` with the same names.
+    #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct ServeSection {
+        /// Data directories, one per disk.
+        #[setting(Node, Public)]
+        directories: Vec<PathBuf>,
+        /// Directories that hold the copies of the metadata, one per disk. If empty, data directories hold them.
+        #[setting(Node, Public)]
+        pub meta_directories: Vec<PathBuf>,
+        /// Directory apart from the disks, for generated root keys and the record of which disks are up to date.
+        #[setting(Node, Public)]
+        pub state_directory: PathBuf,
+        /// Erasure profile such as `4+2`. Empty selects a profile by the number of directories.
+        #[setting(Node, Public)]
+        profile: String,
+        /// TOML or YAML file with users and buckets, which is applied at startup and on SIGHUP.
+        #[setting(Node, Public)]
+        provision_file: PathBuf,
+        /// URL at which clients reach the S3 API.
+        #[setting(Node, Public)]
+        public_url: String,
+        /// Longest time for which an idle server leaves its disks alone; zero if it checks them all the time.
+        #[setting(Node, Public)]
+        disk_sleep: Period,
+    }
 }
 
 impl Config {

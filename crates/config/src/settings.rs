@@ -1,8 +1,9 @@
 //! Looks up settings by name, and converts the user's input to the type of each setting.
 //!
-//! The list of settings is derived from `Config::default()`. A new setting needs only a field, a default and
-//! a meaning in the row that `make docs` adds to `docs/reference/settings.md`. Its environment variable and its syntax
-//! are derived from its name and type (see `Kind::of`).
+//! The list of settings is derived from `Config::default()`. A new setting needs only a field with its scope and
+//! secrecy (see the module `declaration`), a default, and a meaning in the row that `make docs` adds to
+//! `docs/reference/settings.md`. Its environment variable and its syntax are derived from its name and type (see
+//! `Kind::of`).
 
 use std::net::SocketAddr;
 use std::sync::LazyLock;
@@ -10,27 +11,39 @@ use std::sync::LazyLock;
 use cairn_runtime::{log_filter, text};
 use toml::{Table, Value};
 
+use crate::declaration::{Declaration, Scope, Secrecy, Section};
 use crate::values::{self, Parsed};
 use crate::{Config, Period, toml_file};
 
-/// Settings whose values no error may repeat.
-pub(super) const SECRETS: [&str; 2] = ["alerts.heartbeat_url", "alerts.smtp_password"];
-
-/// Ages at which something is deleted. Minutes in place of months would destroy data.
-const AGES_OF_DELETION: [&str; 2] = ["backup.retention", "cluster.abort_uploads_after"];
-
-const MINUTES_PER_DAY: f64 = 1440.0;
-
-/// All settings, ordered by name.
+/// Settings that a file or a variable can set, ordered by name.
 pub(super) static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
-    let sections = Table::try_from(Config::default()).expect("the defaults are valid TOML values");
+    let mut settings = all_settings();
+    settings.retain(|setting| setting.declaration.scope != Scope::StoreOnly);
+    settings
+});
+
+/// Settings that the store can keep, ordered by name.
+pub(super) static STORED_SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
+    let mut settings = all_settings();
+    settings.retain(|setting| setting.declaration.scope != Scope::Node);
+    settings
+});
+
+fn all_settings() -> Vec<Setting> {
+    let config = Config::default();
+    let sections = Table::try_from(&config).expect("the defaults are valid TOML values");
     let mut settings = Vec::new();
     for (section, defaults) in &sections {
+        let declarations = config
+            .section(section)
+            .map_or(&[][..], Section::declarations);
         for (key, default) in defaults.as_table().into_iter().flatten() {
+            let declaration = declarations.iter().find(|declared| declared.key == key);
             settings.push(Setting {
                 name: format!("{section}.{key}"),
                 section: section.clone(),
                 key: key.clone(),
+                declaration: declaration.expect("`section!` declares each field"),
                 kind: Kind::of(key, default),
                 default: default.clone(),
                 may_be_empty: default.is_array() || default.as_str() == Some(""),
@@ -38,7 +51,7 @@ pub(super) static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
         }
     }
     settings
-});
+}
 
 /// Returns the name of each setting, with its default in Markdown. The default is empty if the setting is unset, or is
 /// determined at the start.
@@ -64,6 +77,7 @@ pub(super) struct Setting {
     pub(super) name: String,
     pub(super) section: String,
     pub(super) key: String,
+    pub(super) declaration: &'static Declaration,
     kind: Kind,
     default: Value,
     /// Whether the empty string is a valid value. If not, an empty string leaves the setting unchanged.
@@ -130,7 +144,7 @@ impl Kind {
             Self::Count => values::count(plain)?.into(),
             Self::Size => values::size(plain)?.into(),
             Self::Duration => values::duration(plain)?.into(),
-            Self::Period => Period::parse(&plain.to_lowercase())?.to_string().into(),
+            Self::Period => Period::parse(plain)?.to_string().into(),
             Self::Address => values::address(plain)?.to_string().into(),
             Self::LogFilter => log_filter::normalize(plain)
                 .ok_or(log_filter::EXPECTED)?
@@ -216,7 +230,6 @@ impl Setting {
             RawValue::Text(typed) if !self.may_be_empty && text::unquote(typed).is_empty() => {
                 return Ok(None);
             }
-            RawValue::Text(typed) if self.may_delete_early(typed) => Err(values::MINUTES_OR_MONTHS),
             RawValue::Text(typed) => self.kind.read_text(typed),
             RawValue::List(typed) => self.kind.read_list(typed),
         };
@@ -225,31 +238,11 @@ impl Setting {
             .and_then(|value| self.fit(value))
         {
             Ok(value) => Ok(Some(value)),
-            Err(expected) if SECRETS.contains(&self.name.as_str()) => {
+            Err(expected) if self.declaration.secrecy == Secrecy::Secret => {
                 Err(format!("{} must be {expected}", self.name))
             }
             Err(expected) => Err(format!("{} must be {expected}, not {found}", self.name)),
         }
-    }
-
-    /// Whether a duration such as `1M` would delete within a day what may be meant to stay for months. All other
-    /// periods with that unit count as minutes, because stores of earlier releases start with them.
-    fn may_delete_early(&self, typed: &str) -> bool {
-        let is_short = |minutes: f64| minutes > 0.0 && minutes < MINUTES_PER_DAY;
-        AGES_OF_DELETION.contains(&self.name.as_str())
-            && values::minutes_or_months(typed).is_some_and(is_short)
-    }
-
-    /// Returns a warning if `read` has chosen one of two readings of a value.
-    pub(super) fn doubt(&self, raw: &RawValue) -> Option<String> {
-        let (Kind::Period, RawValue::Text(typed)) = (self.kind, raw) else {
-            return None;
-        };
-        let number = values::minutes_or_months(typed).filter(|number| *number > 0.0)?;
-        Some(format!(
-            "{} counts as {number} minutes, not as months: write \"{number}m\", or a number of days such as \"30d\"",
-            self.name
-        ))
     }
 
     /// Inserts a value of this setting into a table of sections.
@@ -294,28 +287,18 @@ mod tests {
     use crate::tests::load;
 
     #[test]
-    fn capital_m_is_refused_only_where_minutes_would_delete_early() {
-        for variable in [
-            "CAIRN_BACKUP_RETENTION",
-            "CAIRN_CLUSTER_ABORT_UPLOADS_AFTER",
-        ] {
+    fn period_without_a_clear_unit_is_refused() {
+        for variable in ["CAIRN_BACKUP_RETENTION", "CAIRN_STORAGE_SCRUB_PERIOD"] {
             let error = load("", &[(variable, "1M")]).unwrap_err().to_string();
             for part in [variable, "minutes", "months", "\"1M\""] {
                 assert!(error.contains(part), "{error}");
             }
+            assert!(load("", &[(variable, "60000")]).is_err());
         }
-        assert!(load("[backup]\nretention = 6M", &[]).is_err());
-        for (setting, typed, read, doubts) in [
-            ("retention", "43200M", "30d", 1),
-            ("retention", "30D", "30d", 0),
-            ("retention", "1H30M", "90m", 0),
-            ("full_interval", "30M", "30m", 1),
-            ("full_interval", "PT30M", "30m", 0),
-        ] {
-            let config = load(&format!("[backup]\n{setting} = '{typed}'"), &[]).unwrap();
-            let value = config.value(&format!("backup.{setting}"));
-            assert_eq!(value, Some(read.into()), "{typed}");
-            assert_eq!(config.doubts.len(), doubts, "{typed}");
+        assert!(load("[backup]\nretention = 43200M", &[]).is_err());
+        for (typed, read) in [("30D", "30d"), ("1H30M", "90m"), ("PT30M", "30m")] {
+            let config = load(&format!("[backup]\nretention = '{typed}'"), &[]).unwrap();
+            assert_eq!(config.backup.retention.to_string(), read, "{typed}");
         }
     }
 

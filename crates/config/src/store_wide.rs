@@ -1,7 +1,7 @@
 //! Settings that concern the whole store, as plain pairs of name and value. `cairn-settings` keeps them in the store.
 //!
-//! They have the names, parsers and checks of the configuration file. Only `secret_key` and a target's
-//! `secret` exist in no file.
+//! They have the names, parsers and checks of the configuration file. The scope and the secrecy of each are declared
+//! beside its field (see the module `declaration`).
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,13 +10,14 @@ use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
 use crate::alerts::{SecretText, WEBHOOKS};
-use crate::events::{self, TARGETS};
+use crate::declaration::{Declaration, Scope, Secrecy, Section};
+use crate::events::TARGETS;
 use crate::load::SettingOrigin;
 use crate::named::{Family, plain};
 use crate::replication::REMOTES;
-use crate::settings::{RawValue, SECRETS, SETTINGS, Setting};
+use crate::settings::{RawValue, SETTINGS, STORED_SETTINGS, Setting};
 use crate::tiers::TIERS;
-use crate::{BackupSection, Config, ConfigError, values};
+use crate::{Config, ConfigError, values};
 
 /// Text that is shown in place of a secret.
 pub const HIDDEN: &str = "***";
@@ -30,35 +31,8 @@ pub const KEEP: &str = "backup.keep";
 /// Maximum length of a value in bytes.
 const VALUE_LEN_MAX: usize = 4096;
 
-/// Key for the secret of an access key. A configuration file names a file with that secret instead.
-const SECRET_KEY: &str = "secret_key";
-
-const BACKUP_SECRET_KEY: &str = "backup.secret_key";
-
-/// Settings in `[backup]` that a process needs before it can read the store.
-const START_SETTINGS: [&str; 5] = [
-    "backup.restore_point",
-    "backup.on_disks",
-    "backup.interval",
-    "backup.snapshot_interval",
-    "backup.max_held_bytes",
-];
-
-/// Keys with a secret or its file, each with the keys of the same section that name its receiver. The URLs of webhooks
-/// and of the heartbeat are missing, because they name their own receivers.
-const RECEIVERS: [(&str, &[&str]); 11] = [
-    ("smtp_password", &["smtp_url"]),
-    ("smtp_password_file", &["smtp_url"]),
-    ("token", &["url", "url_file"]),
-    ("token_file", &["url", "url_file"]),
-    (events::SECRET, &["url"]),
-    ("password_file", &["url"]),
-    (SECRET_KEY, &["endpoint"]),
-    ("secret_key_file", &["endpoint"]),
-    ("credentials_file", &["endpoint"]),
-    ("web_identity_token_file", &["sts_address", "endpoint"]),
-    ("proxy_login_file", &["proxy"]),
-];
+/// Kinds of named sections that the store keeps.
+const FAMILIES: [&Family; 4] = [&WEBHOOKS, &TIERS, &REMOTES, &TARGETS];
 
 /// Values by the full names of their settings. They include secrets, so never log them.
 pub type Values = BTreeMap<String, String>;
@@ -102,7 +76,7 @@ impl Area {
     pub fn of(name: &str) -> Option<Self> {
         let mut areas = Self::ALL.into_iter();
         let found = areas.find(|area| is_within(name, area.section()));
-        found.filter(|_| !START_SETTINGS.contains(&name))
+        found.filter(|_| declaration_of(name).is_none_or(|declared| declared.scope != Scope::Node))
     }
 
     /// Returns the section that contains all settings of the area.
@@ -138,38 +112,20 @@ pub fn section_of(name: &str) -> &str {
     name.rsplit_once('.').map_or(name, |(section, _)| section)
 }
 
-/// Whether the value of a setting must be sealed, and never be shown.
+/// Whether the value of a setting must be sealed, and never be shown. That holds for every unknown name too.
 pub fn is_secret(name: &str) -> bool {
-    let is_receiver = is_within(name, WEBHOOKS.section) || is_within(name, TARGETS.section);
-    match name.rsplit('.').next() {
-        Some(SECRET_KEY | events::SECRET) => true,
-        Some("url" | "token") => is_receiver,
-        _ => SECRETS.contains(&name),
-    }
+    declaration_of(name).is_none_or(|declared| declared.secrecy == Secrecy::Secret)
 }
 
 /// Returns the settings that name the receiver of the secret in the setting `name`, or in the file that it names.
 pub fn receivers_of(name: &str) -> impl Iterator<Item = String> {
-    let (section, key) = name.rsplit_once('.').unwrap_or_default();
-    let row = RECEIVERS.iter().find(|(secret, _)| *secret == key);
-    let keys: &[&str] = match row {
-        // A target has no endpoint.
-        Some(_) if Area::Targets.has(name) => &["url"],
-        Some((_, keys)) => keys,
-        None => &[],
-    };
-    keys.iter().map(move |key| format!("{section}.{key}"))
+    let keys = declaration_of(name).map_or(&[][..], |declared| declared.sent_to);
+    keys.iter().map(move |key| beside(name, key))
 }
 
 /// Returns the setting with the user name or access key that is invalid without the secret in the setting `name`.
 pub fn login_name_of(name: &str) -> Option<String> {
-    let (section, key) = name.rsplit_once('.')?;
-    let key = match key.trim_end_matches("_file") {
-        "smtp_password" => "smtp_user",
-        SECRET_KEY => "access_key",
-        _ => return None,
-    };
-    Some(format!("{section}.{key}"))
+    Some(beside(name, declaration_of(name)?.login?))
 }
 
 /// Returns the text that may be shown for the value of a setting.
@@ -179,22 +135,15 @@ pub fn shown<'a>(name: &str, value: &'a str) -> &'a str {
 
 /// Whether a setting describes the backup's place or its keys, and not the schedule.
 pub fn is_of_backup_place(name: &str) -> bool {
-    let of_schedule = [
-        RETENTION,
-        KEEP,
-        "backup.capacity_bytes",
-        "backup.full_interval",
-        "backup.verify_period",
-    ];
-    Area::Backup.has(name) && !of_schedule.contains(&name)
+    Area::Backup.has(name) && declaration_of(name).is_none_or(|declared| !declared.is_schedule)
 }
 
 /// Returns the defaults of the store-wide settings with fixed names.
 pub fn defaults() -> Values {
     let config = Config::default();
-    let names = fixed_settings().map(|setting| setting.name.as_str());
-    let with_default = |name: &str| (name.to_owned(), config.text_of(name).unwrap_or_default());
-    names.chain([BACKUP_SECRET_KEY]).map(with_default).collect()
+    let names = STORED_SETTINGS.iter().map(|setting| &setting.name);
+    let with_default = |name: &String| (name.clone(), config.text_of(name).unwrap_or_default());
+    names.map(with_default).collect()
 }
 
 /// Checks that `name` is a store-wide setting.
@@ -202,7 +151,7 @@ pub fn defaults() -> Values {
 /// # Errors
 /// One line with advice.
 pub fn check_name(name: &str) -> Result<(), String> {
-    if name == BACKUP_SECRET_KEY || fixed_settings().any(|setting| setting.name == name) {
+    if stored_setting(name).is_some() {
         return Ok(());
     }
     let typed = name.escape_debug();
@@ -212,10 +161,16 @@ pub fn check_name(name: &str) -> Result<(), String> {
         ));
     }
     let advice = match (split_named(name), Setting::closest(name)) {
-        (Some((family, section, key)), _) => match find_named(family, section, key) {
-            Ok(()) => return Ok(()),
-            Err(advice) => advice,
-        },
+        (Some((family, section, key)), _) => {
+            let found = match declaration_of(name) {
+                Some(_) => family.check_name(section),
+                None => family.find(section, key).map(drop),
+            };
+            match found {
+                Ok(()) => return Ok(()),
+                Err(advice) => advice,
+            }
+        }
         (None, Some(meant)) => format!("did you mean {}?", meant.name),
         (None, None) => {
             "the store keeps backup.KEY, alerts.KEY, alerts.webhooks.NAME.KEY, tiers.NAME.KEY, \
@@ -238,7 +193,7 @@ pub fn parse(name: &str, typed: &str) -> Result<String, String> {
             "{name} must be one line of at most {VALUE_LEN_MAX} bytes"
         ));
     }
-    let value = match fixed_settings().find(|setting| setting.name == name) {
+    let value = match stored_setting(name) {
         Some(setting) => parse_fixed(setting, typed)?,
         None => named_text(name, typed),
     };
@@ -306,9 +261,9 @@ impl Config {
     /// Removes the named sections of an area, and takes its other settings from `fixed`.
     fn clear_area(&mut self, area: Area, fixed: Self) {
         match area {
-            Area::Backup => self.backup = self.backup.with_store_wide(fixed.backup),
+            Area::Backup => self.backup.take_store_wide(fixed.backup),
             Area::Alerts => {
-                self.alerts = fixed.alerts;
+                self.alerts.take_store_wide(fixed.alerts);
                 self.webhooks.clear();
             }
             Area::Tiers => self.tiers.clear(),
@@ -327,81 +282,62 @@ impl Config {
         if let Some(typed) = self.named_values.get(name) {
             return Some(named_text(name, typed.expose()));
         }
-        let secret = match name {
-            "alerts.smtp_password" => &self.alerts.smtp_password,
-            "alerts.heartbeat_url" => &self.alerts.heartbeat_url,
-            _ => {
-                return match self.value(name)? {
-                    Value::String(text) => Some(text),
-                    Value::Array(items) => {
-                        let texts: Vec<_> = items.iter().filter_map(Value::as_str).collect();
-                        Some(texts.join(","))
-                    }
-                    other => Some(other.to_string()),
-                };
+        let (section, key) = name.split_once('.')?;
+        let field = self.section(section)?.field(key)?;
+        if let Some(secret) = field.downcast_ref::<SecretText>() {
+            return secret.get().map(str::to_owned);
+        }
+        match self.value(name)? {
+            Value::String(text) => Some(text),
+            Value::Array(items) => {
+                let texts: Vec<_> = items.iter().filter_map(Value::as_str).collect();
+                Some(texts.join(","))
             }
-        };
-        secret.get().map(str::to_owned)
-    }
-}
-
-impl BackupSection {
-    /// Returns the section with the store-wide settings of `stored`.
-    fn with_store_wide(&self, stored: Self) -> Self {
-        Self {
-            restore_point: self.restore_point.clone(),
-            on_disks: self.on_disks,
-            interval: self.interval,
-            snapshot_interval: self.snapshot_interval,
-            max_held_bytes: self.max_held_bytes,
-            ..stored
+            other => Some(other.to_string()),
         }
     }
 }
 
-fn fixed_settings() -> impl Iterator<Item = &'static Setting> {
-    let all = SETTINGS.iter();
-    all.filter(|setting| Area::of(&setting.name).is_some())
+/// Returns the store-wide setting with a fixed name.
+fn stored_setting(name: &str) -> Option<&'static Setting> {
+    STORED_SETTINGS.iter().find(|setting| setting.name == name)
+}
+
+/// Returns the declaration of a setting. The name of a named section is not checked.
+fn declaration_of(name: &str) -> Option<Declaration> {
+    if let Some((family, _, key)) = split_named(name) {
+        let mut declarations = (family.declarations)().into_iter();
+        return declarations.find(|declared| declared.key == key);
+    }
+    let setting =
+        stored_setting(name).or_else(|| SETTINGS.iter().find(|setting| setting.name == name));
+    setting.map(|setting| *setting.declaration)
+}
+
+/// Returns the full name of `key` in the section of the setting `name`.
+fn beside(name: &str, key: &str) -> String {
+    format!("{}.{key}", section_of(name))
 }
 
 /// Splits the name of a setting in a named section into the kind of section, its name and the key.
 fn split_named(name: &str) -> Option<(&'static Family, &str, &str)> {
-    let families: [&'static Family; 4] = [&WEBHOOKS, &TIERS, &REMOTES, &TARGETS];
-    families.into_iter().find_map(|family| {
+    FAMILIES.into_iter().find_map(|family| {
         let rest = name.strip_prefix(family.section)?.strip_prefix('.')?;
         let (section, key) = rest.rsplit_once('.')?;
         Some((family, section, key))
     })
 }
 
-fn find_named(family: &Family, section: &str, key: &str) -> Result<(), String> {
-    let is_s3_server = [TIERS.section, REMOTES.section].contains(&family.section);
-    let key = match key {
-        SECRET_KEY if is_s3_server => "secret_key_file",
-        events::SECRET if family.section == TARGETS.section => "password_file",
-        _ => key,
-    };
-    family.find(section, key).map(drop)
-}
-
 /// Refuses a setting that names a file with a secret. Its content is sent to a server that the caller chooses, so the
 /// root keys would give access to every file that the process can read, such as the master key.
 fn refuse_secret_file(name: &str) -> Result<(), String> {
-    let Some(direct) = name.strip_suffix("_file") else {
+    let declared = declaration_of(name).filter(|declared| declared.secrecy == Secrecy::SecretFile);
+    let Some(declared) = declared else {
         return Ok(());
     };
-    let key = direct.rsplit('.').next().unwrap_or_default();
-    let direct = match key {
-        "ca" => return Ok(()),
-        "password" | "token" | SECRET_KEY if Area::Targets.has(name) => {
-            format!("{}.{}", section_of(name), events::SECRET)
-        }
-        _ => direct.to_owned(),
-    };
-    let instead = match check_name(&direct) {
-        Ok(()) => format!("give the secret itself as {direct}, or "),
-        Err(_) => String::new(),
-    };
+    let instead = declared
+        .file_of
+        .map_or_default(|key| format!("give the secret itself as {}, or ", beside(name, key)));
     Err(format!(
         "{name} makes the server send one of its files, so no command can set it: {instead}set it in the configuration file"
     ))
@@ -420,9 +356,6 @@ fn parse_fixed(setting: &Setting, typed: &str) -> Result<String, String> {
     let Some(value) = setting.read(&raw, &format!("{typed:?}"))? else {
         return Ok(String::new());
     };
-    if let Some(doubt) = setting.doubt(&raw) {
-        return Err(doubt);
-    }
     let mut sections = Table::new();
     setting.insert(&mut sections, value);
     let config: Config = sections.try_into().expect("`read` has checked the value");
@@ -433,7 +366,7 @@ fn parse_fixed(setting: &Setting, typed: &str) -> Result<String, String> {
 /// password keeps its quotes.
 fn from_fixed(values: &Values) -> Result<Config, ConfigError> {
     let mut sections = Table::new();
-    for setting in fixed_settings() {
+    for setting in STORED_SETTINGS.iter() {
         let Some(text) = values.get(&setting.name) else {
             continue;
         };
@@ -444,12 +377,9 @@ fn from_fixed(values: &Values) -> Result<Config, ConfigError> {
         };
         setting.insert(&mut sections, value);
     }
-    let mut config: Config = sections.try_into().map_err(|error: toml::de::Error| {
+    sections.try_into().map_err(|error: toml::de::Error| {
         ConfigError::value("a stored value", format!("is invalid: {}", error.message()))
-    })?;
-    let secret_key = values.get(BACKUP_SECRET_KEY).cloned();
-    config.backup.secret_key = SecretText::new(secret_key.unwrap_or_default());
-    Ok(config)
+    })
 }
 
 /// Rewords the error about a missing file with a secret, because the store takes the secret itself.
@@ -457,13 +387,21 @@ fn name_direct_secret(error: ConfigError) -> ConfigError {
     let ConfigError::Value { setting, reason } = &error else {
         return error;
     };
-    let section = section_of(setting);
-    match setting.rsplit('.').next() {
-        Some("password_file" | "secret_key_file") if Area::Targets.has(setting) => {
-            ConfigError::value(&format!("{section}.{}", events::SECRET), reason)
+    let Some(Declaration {
+        key,
+        file_of: Some(direct),
+        ..
+    }) = declaration_of(setting)
+    else {
+        return error;
+    };
+    let direct = beside(setting, direct);
+    match key {
+        "password_file" | "secret_key_file" if Area::Targets.has(setting) => {
+            ConfigError::value(&direct, reason)
         }
-        Some("secret_key_file") => ConfigError::value(
-            &format!("{section}.{SECRET_KEY}"),
+        "secret_key_file" => ConfigError::value(
+            &direct,
             "must be set, or else secret_key_file in the configuration file",
         ),
         _ => error,
@@ -527,7 +465,7 @@ mod tests {
             ("backup.retension", "30d", "did you mean backup.retention?"),
             (RETENTION, "30", "a duration with a unit"),
             (RETENTION, "1M", "M may mean minutes"),
-            ("backup.full_interval", "1M", "not as months"),
+            ("backup.full_interval", "1M", "M may mean minutes"),
             (RETENTION, "", "config unset"),
             ("backup.on_disks", "false", "configuration file"),
             ("s3.region", "eu-1", "configuration file"),
@@ -550,18 +488,80 @@ mod tests {
         }
     }
 
+    /// Returns the names of all settings that the store can keep, with `a` for the name of a section.
+    fn stored_names() -> Vec<String> {
+        let mut names: Vec<String> = defaults().into_keys().collect();
+        for family in FAMILIES {
+            let declarations = (family.declarations)().into_iter();
+            names.extend(
+                declarations.map(|declared| format!("{}.a.{}", family.section, declared.key)),
+            );
+        }
+        names
+    }
+
+    #[test]
+    fn secrets_are_the_declared_ones_and_all_unknown_names() {
+        let mut secrets = stored_names();
+        secrets.retain(|name| is_secret(name));
+        secrets.sort();
+        let expected = [
+            "alerts.heartbeat_url",
+            "alerts.smtp_password",
+            "alerts.webhooks.a.token",
+            "alerts.webhooks.a.url",
+            "backup.secret_key",
+            "events.targets.a.secret",
+            "events.targets.a.url",
+            "replication.remotes.a.secret_key",
+            "tiers.a.secret_key",
+        ];
+        assert_eq!(secrets, expected);
+        assert!(is_secret("backup.password") && is_secret("tiers.a.password"));
+        assert!(!is_secret("s3.region"));
+    }
+
+    #[test]
+    fn declarations_agree_with_types_and_areas() {
+        let config = Config::default();
+        for setting in SETTINGS.iter().chain(STORED_SETTINGS.iter()) {
+            let name = &setting.name;
+            let section = config.section(&setting.section).unwrap();
+            // The type keeps a secret out of the log and out of `Debug`.
+            let is_hidden = section.field(&setting.key).unwrap().is::<SecretText>();
+            assert_eq!(is_secret(name), is_hidden, "{name}");
+            let is_of_node = setting.declaration.scope == Scope::Node;
+            assert_eq!(Area::of(name).is_none(), is_of_node, "{name}");
+        }
+        for name in stored_names() {
+            let declared = declaration_of(&name).unwrap();
+            assert!(Area::of(&name).is_some(), "{name}");
+            let mut keys = declared.login.into_iter().chain(declared.file_of);
+            assert!(
+                keys.all(|key| check_name(&beside(&name, key)).is_ok()),
+                "{name}"
+            );
+            let is_sent = name.ends_with("_file") && declared.key != "ca_file";
+            assert_eq!(declared.secrecy == Secrecy::SecretFile, is_sent, "{name}");
+        }
+    }
+
+    #[test]
+    fn stored_secret_key_reaches_the_backup_and_no_file_can_have_it() {
+        let values = parsed(&[("backup.secret_key", "hush")]);
+        let config = Config::default().with_area(Area::Backup, &values).unwrap();
+        assert_eq!(config.backup.secret_key.get(), Some("hush"));
+        assert!(load("[backup]\nsecret_key = 'hush'", &[]).is_err());
+    }
+
     #[test]
     fn every_secret_has_a_receiver_or_is_an_address() {
-        let mut names: Vec<String> = defaults().into_keys().collect();
-        for family in [&WEBHOOKS, &TIERS, &REMOTES, &TARGETS] {
-            let keys = family.keys.iter().chain(&[SECRET_KEY, events::SECRET]);
-            names.extend(keys.map(|key| format!("{}.a.{key}", family.section)));
-        }
+        let mut names = stored_names();
         names.retain(|name| is_secret(name) || name.ends_with("_file"));
         // TLS never sends a private key.
         let unsent = ["url", "url_file", ".ca_file", ".cert_file", ".key_file"];
         names.retain(|name| !unsent.iter().any(|end| name.ends_with(end)));
-        for name in names.iter().filter(|name| check_name(name).is_ok()) {
+        for name in &names {
             let mut receivers = receivers_of(name).peekable();
             assert!(receivers.peek().is_some(), "{name}");
             assert!(receivers.all(|name| check_name(&name).is_ok()), "{name}");

@@ -9,20 +9,7 @@ const COUNT_MAX: usize = 16;
 pub(super) const TIERS: Family = Family {
     section: "tiers",
     noun: "tier",
-    keys: &[
-        "url",
-        "endpoint",
-        "region",
-        "access_key",
-        "secret_key_file",
-        "ca_file",
-        "credentials_file",
-        "web_identity_token_file",
-        "role_arn",
-        "sts_address",
-        "proxy",
-        "proxy_login_file",
-    ],
+    declarations: || RemoteBucket::DECLARATIONS.to_vec(),
     lists: &[],
     set: |config, name, key, typed| {
         let entry = config.tiers.entry(name.to_owned());

@@ -5,17 +5,23 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use crate::ConfigError;
+use crate::declaration::section;
 
-/// The section `[tls]`: certificates for the connections between roles.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
-#[serde(deny_unknown_fields, default)]
-pub struct TlsSection {
-    /// PEM file with the certificates of the CAs that this process trusts.
-    pub ca_file: PathBuf,
-    /// PEM file with the certificate of this process, followed by its intermediate certificates.
-    pub certificate_file: PathBuf,
-    /// PEM file with the private key of `tls.certificate_file`.
-    pub key_file: PathBuf,
+section! {
+    /// The section `[tls]`: certificates for the connections between roles.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct TlsSection {
+        /// PEM file with the certificates of the CAs that this process trusts.
+        #[setting(Node, Public)]
+        pub ca_file: PathBuf,
+        /// PEM file with the certificate of this process, followed by its intermediate certificates.
+        #[setting(Node, Public)]
+        pub certificate_file: PathBuf,
+        /// PEM file with the private key of `tls.certificate_file`.
+        #[setting(Node, SecretFile)]
+        pub key_file: PathBuf,
+    }
 }
 
 impl TlsSection {

@@ -5,24 +5,33 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use crate::declaration::section;
 use crate::{ConfigError, values};
 
-/// Listeners and host names of websites.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct WebsiteSection {
-    /// Address of the listener for HTTP; empty for none.
-    pub address: String,
-    /// Address of the listener for HTTPS; empty for none.
-    pub tls_address: String,
-    /// Directory with one folder for each certificate.
-    pub certificate_directory: PathBuf,
-    /// Domains whose subdomains name buckets.
-    pub domains: Vec<String>,
-    /// `http` or `https` if visitors use the default port of that protocol at a proxy; empty without a proxy.
-    public_protocol: String,
-    /// Whether plain requests are redirected to HTTPS.
-    pub redirect_to_https: bool,
+section! {
+    /// Listeners and host names of websites.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub struct WebsiteSection {
+        /// Address of the listener for HTTP; empty for none.
+        #[setting(Node, Public)]
+        pub address: String,
+        /// Address of the listener for HTTPS; empty for none.
+        #[setting(Node, Public)]
+        pub tls_address: String,
+        /// Directory with one folder for each certificate.
+        #[setting(Node, Public)]
+        pub certificate_directory: PathBuf,
+        /// Domains whose subdomains name buckets.
+        #[setting(Node, Public)]
+        pub domains: Vec<String>,
+        /// `http` or `https` if visitors use the default port of that protocol at a proxy; empty without a proxy.
+        #[setting(Node, Public)]
+        public_protocol: String,
+        /// Whether plain requests are redirected to HTTPS.
+        #[setting(Node, Public)]
+        pub redirect_to_https: bool,
+    }
 }
 
 impl Default for WebsiteSection {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use super::{SecretText, SecretUrl, check_one_source, is_set, must_be};
+use crate::declaration::section;
 use crate::named::{Family, plain};
 use crate::{ConfigError, values};
 
@@ -13,7 +14,7 @@ const WEBHOOKS_MAX: usize = 16;
 pub(crate) const WEBHOOKS: Family = Family {
     section: "alerts.webhooks",
     noun: "webhook",
-    keys: &["url", "url_file", "format", "token", "token_file"],
+    declarations: || WebhookSection::DECLARATIONS.to_vec(),
     lists: &[],
     set: |config, name, key, typed| {
         let webhook = config.webhooks.entry(name.to_owned()).or_default();
@@ -28,19 +29,26 @@ pub(crate) const WEBHOOKS: Family = Family {
     },
 };
 
-/// One section `[alerts.webhooks.NAME]`.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct WebhookSection {
-    /// URL, unless it is in a file.
-    pub url: SecretText,
-    /// File whose one line replaces `url`.
-    pub url_file: PathBuf,
-    /// Name of the format; empty if the URL determines it.
-    format: String,
-    /// Bearer token, unless it is in a file.
-    pub token: SecretText,
-    /// File with the bearer token.
-    pub token_file: PathBuf,
+section! {
+    /// One section `[alerts.webhooks.NAME]`.
+    #[derive(Debug, Clone, Default, PartialEq, Eq)]
+    pub struct WebhookSection {
+        /// URL, unless it is in a file.
+        #[setting(Store, Secret)]
+        pub url: SecretText,
+        /// File whose one line replaces `url`.
+        #[setting(Store, SecretFile, file_of = Some("url"))]
+        pub url_file: PathBuf,
+        /// Name of the format; empty if the URL determines it.
+        #[setting(Store, Public)]
+        format: String,
+        /// Bearer token, unless it is in a file.
+        #[setting(Store, Secret, sent_to = &["url", "url_file"])]
+        pub token: SecretText,
+        /// File with the bearer token.
+        #[setting(Store, SecretFile, sent_to = &["url", "url_file"], file_of = Some("token"))]
+        pub token_file: PathBuf,
+    }
 }
 
 /// Form of the requests to a webhook.

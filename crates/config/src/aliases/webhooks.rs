@@ -22,7 +22,7 @@ const UNNAMED: &str = "_";
 
 impl Aliases {
     /// Adds the enabled webhooks in drop-in mode, unless a target of the same name is configured. An unusable one
-    /// causes only a warning, because earlier releases started with it. `check` gets one target by its name, and
+    /// causes only a warning, because MinIO starts with it too. `check` gets one target by its name, and
     /// returns the reason why it is unusable.
     pub fn add_webhooks(
         &self,

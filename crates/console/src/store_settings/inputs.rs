@@ -366,10 +366,13 @@ fn new_webhook(context: &Context) -> Vec<Input> {
     ];
     let input = |(key, label, hint)| {
         let setting = format!("{WEBHOOKS}{name}.{key}");
-        Input {
-            name: format!("{NEW}{key}"),
-            ..Input::new(&SettingsReport::default(), &setting, label, hint)
+        let mut input = Input::new(&SettingsReport::default(), &setting, label, hint);
+        input.name = format!("{NEW}{key}");
+        // The name is no setting, and so would count as a secret.
+        if input.name == NEW_NAME {
+            input.kind = Kind::Text;
         }
+        input
     };
     fields.into_iter().map(input).collect()
 }
