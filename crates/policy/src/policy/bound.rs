@@ -1,6 +1,7 @@
 //! Bounds of what a policy allows, whatever the conditions, the variables and the session of a request are.
 
 use super::Policy;
+use super::condition::Condition;
 use super::pattern::{Pattern, PatternSyntax};
 use super::principal::NamedPrincipal;
 use super::resource::ResourcePattern;
@@ -8,6 +9,9 @@ use super::statement::{Effect, Principals, Selection, Statement};
 
 /// Start of a variable in a pattern.
 const VARIABLE: &str = "${";
+
+/// Condition keys that have one value in all requests of a user or role for a KMS key, and none in other requests.
+const FIXED_KEYS: [&str; 2] = ["kms:CallerAccount", "kms:ViaService"];
 
 /// Side from which a policy is approximated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,7 +24,7 @@ pub enum Bound {
 
 impl Policy {
     /// Returns a policy that decides by nothing but the user or role, the action and the resource. A statement is
-    /// uncertain if it has a condition or a variable, or names a session.
+    /// uncertain if it has a variable or a condition on a key that differs between requests, or names a session.
     ///
     /// An upper bound may be public although the policy is not. A bound of a public policy is public.
     #[must_use]
@@ -42,7 +46,13 @@ impl Policy {
 
 impl Statement {
     fn is_uncertain(&self) -> bool {
-        !self.conditions.is_empty()
+        let is_fixed = |key: &str| {
+            FIXED_KEYS
+                .iter()
+                .any(|fixed| fixed.eq_ignore_ascii_case(key))
+        };
+        let mut keys = self.conditions.iter().flat_map(Condition::keys);
+        !keys.all(is_fixed)
             || self.names_session()
             || self.resources.listed().iter().any(has_variable)
     }
@@ -98,6 +108,31 @@ mod tests {
     use crate::policy::{Attachment, Evaluation, PolicyRequest};
     use crate::requester::Requester;
     use crate::{Action, Resource};
+
+    #[test]
+    fn condition_on_fixed_keys_alone_stays_exact() {
+        let service = "s3.us-east-1.amazonaws.com";
+        for (tested, is_exact) in [
+            (
+                json!({"kms:ViaService": service, "kms:calleraccount": "111122223333"}),
+                true,
+            ),
+            (
+                json!({"kms:ViaService": service, "aws:UserAgent": "job"}),
+                false,
+            ),
+            (json!({"kms:ViaService": "${aws:UserAgent}"}), false),
+        ] {
+            let statement = json!({
+                "Effect": "Allow", "Action": "kms:Decrypt", "Resource": "*", "Condition": {"StringEquals": tested},
+            });
+            let text = json!({"Version": "2012-10-17", "Statement": statement}).to_string();
+            let policy = Policy::parse(text.as_bytes(), Attachment::Identity).unwrap();
+            for bound in [Bound::Lower, Bound::Upper] {
+                assert_eq!(policy.bounded(bound) == policy, is_exact, "{text}");
+            }
+        }
+    }
 
     #[test]
     fn bounds_differ_exactly_where_a_statement_is_uncertain() {
