@@ -113,7 +113,6 @@ impl Context {
             Ok(reply) => return Ok((reply, false)),
             Err(error) => error.into_consequences()?,
         };
-        // The consequences may name ages or counts, which differ at each attempt.
         self.require_yes(&serde_json::json!([path, body(false)]), consequences)?;
         Ok((self.admin(path, &body(true)).await?, true))
     }

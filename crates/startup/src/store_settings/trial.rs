@@ -12,7 +12,7 @@ use cairn_s3_client::{Bucket, ObjectSeries, Request, promptly};
 use cairn_settings::{Copies, Trial};
 use cairn_status::alerts::TestResult;
 use cairn_targets::Targets;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use hyper::body::Bytes;
 
 use super::ProcessParts;
@@ -143,7 +143,11 @@ pub(super) async fn find_missing(tier: RemoteBucket, copies: Copies) -> Result<C
     let mut missing = Copies::new();
     for batch in Vec::from_iter(copies).chunks(LOOKUPS_MAX) {
         let lookups = batch.iter().map(|copy| has_copy(&bucket, copy.0, copy.1));
-        let found = try_join_all(lookups).await?;
+        // The error is that of the first copy, not the fastest one, because a yes holds for one text only.
+        let found = join_all(lookups)
+            .await
+            .into_iter()
+            .collect::<Result<Vec<_>>>()?;
         let absent = batch.iter().zip(found).filter(|(_, is_found)| !is_found);
         missing.extend(absent.map(|(copy, _)| *copy));
     }
