@@ -13,6 +13,7 @@ use crate::apply::preview::{COUNT_TIMEOUT, preview};
 use crate::apply::{Provisioned, apply, check};
 use crate::declaration::Declaration;
 use crate::managed;
+use crate::run::apply_without_losses;
 
 /// Path of the endpoint that checks a list of declarations. It changes nothing, but requires POST because the
 /// list is in the body.
@@ -23,6 +24,10 @@ pub const PREVIEW_PATH: &str = "/admin/v1/preview-provisioning";
 
 /// Path of the endpoint that takes an [`ApplyRequest`].
 pub const APPLY_PATH: &str = "/admin/v1/provision";
+
+/// Path of the endpoint that applies a checked list of declarations as a server applies its file: without the changes
+/// that need consent. The response has a line for each of these.
+pub const APPLY_WITHOUT_LOSSES_PATH: &str = "/admin/v1/provision-without-losses";
 
 /// Path of the endpoint that applies the declaration of a user, without consent. Earlier releases of the command call it.
 pub const APPLY_USER_PATH: &str = "/admin/v1/provision-user";
@@ -57,6 +62,8 @@ pub enum ProvisionCall {
     Preview,
     /// A POST to [`APPLY_PATH`].
     Apply,
+    /// A POST to [`APPLY_WITHOUT_LOSSES_PATH`].
+    ApplyWithoutLosses,
     /// A POST to [`APPLY_USER_PATH`].
     ApplyUser,
     /// A POST to [`INVENTORY_PATH`].
@@ -67,7 +74,7 @@ pub enum ProvisionCall {
 
 /// Takes the JSON body of an authenticated call, and returns the JSON of the response.
 ///
-/// No declaration waits until its change holds on all gateways: the client requests one barrier after its last entry.
+/// No single declaration waits until its change holds on all gateways: the client requests one barrier after its last entry.
 ///
 /// # Errors
 /// The response to an invalid body or to a failed change.
@@ -90,6 +97,13 @@ pub fn serve<'a>(
             ProvisionCall::ApplyUser => {
                 let entry = Declaration::User(read(body)?);
                 json_of(&apply_confirmed(admin, &ApplyRequest { entry, yes: false }).await?)
+            }
+            ProvisionCall::ApplyWithoutLosses => {
+                let entries: Vec<Declaration> = read(body)?;
+                let applied = apply_without_losses(&entries, admin, 1).await;
+                let consent =
+                    applied.map_err(|error| ChangeError::Incomplete(error.to_string()))?;
+                json_of(&consent.err().map_or_default(|missing| missing.0))
             }
             ProvisionCall::Inventory => json_of(&managed::inventory(admin, &read(body)?).await?),
             ProvisionCall::Manage => json_of(&managed::change(admin, &read(body)?).await?),
@@ -117,6 +131,36 @@ mod tests {
 
     use super::*;
     use crate::test_cluster::TestCluster;
+
+    #[tokio::test(start_paused = true)]
+    async fn revocation_does_not_wait_for_the_consent_to_another_entry() {
+        let cluster = TestCluster::start().await;
+        let mut left_out = Vec::new();
+        for text in [
+            "users: [{id: ann, access_key: ANN1, secret_key: anns-secret}, {id: bob, access_key: BOB1, secret_key: bobs-secret}]\n\
+             keys: [{user: bob, access_key: JOB1, secret_key: jobs-secret, expires: 2999-01-01}]",
+            "users: [{id: ann, absent: true}]\n\
+             keys: [{user: bob, access_key: JOB1, secret_key: jobs-secret}]",
+        ] {
+            let body = json_of(&cluster.plan(text).declarations);
+            let served = serve(
+                &cluster.admin,
+                ProvisionCall::ApplyWithoutLosses,
+                body.as_bytes(),
+            )
+            .await;
+            left_out.extend(serde_json::from_str::<Vec<String>>(&served.unwrap()).unwrap());
+        }
+
+        assert_eq!(
+            left_out,
+            ["an access key of user bob: access key JOB1 no longer expires"]
+        );
+        let directory = cluster.admin.users.directory().await.unwrap();
+        assert!(directory.key("ANN1").is_none());
+        let (bob, _) = directory.key("JOB1").unwrap();
+        assert!(bob.key_terms["JOB1"].expires_ms.is_some());
+    }
 
     #[tokio::test(start_paused = true)]
     async fn loss_is_refused_without_consent() {

@@ -33,9 +33,9 @@
 //! - `apply` compares declarations with the cluster, and makes the changes that follow.
 //! - `managed` handles the owners, buckets, users and roles that a program holds, such as
 //!   `cairn controller`.
-//! - `api` defines and serves the endpoints that `cairn admin provision` and such programs call.
 //! - `run` applies whole files inside a server: at a start, reload or reset, and when a gateway's
 //!   file changes.
+//! - `api` defines and serves the endpoints that `cairn admin provision` and such programs call.
 
 pub mod api;
 mod apply;

@@ -37,7 +37,7 @@ pub struct StepError {
 /// Changes that a server has left out, because they would destroy data or lower a protection.
 #[derive(Debug, thiserror::Error)]
 #[error("changes that need consent (cairn admin provision --yes) were left out: {}", .0.join("; "))]
-struct MissingConsent(Vec<String>);
+pub(crate) struct MissingConsent(pub(crate) Vec<String>);
 
 impl MissingConsent {
     fn add(&mut self, entry: &Declaration, review: &Review) {
@@ -78,17 +78,17 @@ async fn check_plan(plan: &Plan, admin: &AccessAdmin, attempts: u32) -> Result<(
     }
 }
 
-/// Applies the entries in order, and waits until they hold on every gateway. A server cannot consent to a loss, so it
-/// leaves out each change that would cause one or needs such a change, and returns the losses as the inner error.
-async fn apply_plan(
-    plan: &Plan,
+/// Applies the entries in order, and waits until they hold on every gateway. Leaves out each change that would cause
+/// a loss or needs such a change, and returns the losses as the inner error.
+pub(crate) async fn apply_without_losses(
+    entries: &[Declaration],
     admin: &AccessAdmin,
     attempts: u32,
 ) -> Result<Result<(), MissingConsent>, StepError> {
     let mut needs_barrier = false;
     let mut missing = MissingConsent(Vec::new());
     let mut lacks_owner = false;
-    for entry in &plan.declarations {
+    for entry in entries {
         let failed = |cause| StepError::new(format!("provision {}", entry.subject()), cause);
         let reviewed = retry(attempts, || {
             review(admin, entry, timer_now() + COUNT_TIMEOUT)
@@ -98,7 +98,7 @@ async fn apply_plan(
         missing.add(entry, &reviewed);
         lacks_owner |= reviewed.is_left_out();
         match retry(attempts, || reviewed.apply_rest(admin)).await {
-            // The plan was checked as a whole, so this entry needs a user that was left out.
+            // The entries were checked as a whole, so this entry needs a user that was left out.
             Err(ChangeError::NoSuch(reason) | ChangeError::Refused(reason)) if lacks_owner => {
                 missing.0.push(format!("{}: {reason}", entry.subject()));
                 let closed = retry(attempts, || reviewed.apply_closed(admin)).await;

@@ -323,6 +323,7 @@ endpoints! {
         ImportIdentity = import::IDENTITY_PATH => import::identity(admin, read(body)?),
         PreviewProvisioning = provision::PREVIEW_PATH => call_provisioning(admin, ProvisionCall::Preview, body),
         Provision = provision::APPLY_PATH => call_provisioning(admin, ProvisionCall::Apply, body),
+        ProvisionWithoutLosses = provision::APPLY_WITHOUT_LOSSES_PATH => call_provisioning(admin, ProvisionCall::ApplyWithoutLosses, body),
         ProvisionManaged = provision::MANAGE_PATH => call_provisioning(admin, ProvisionCall::Manage, body),
     }
 }

@@ -29,6 +29,11 @@ impl Consent {
         confirm(preview, "This cannot be undone. Go on?")
     }
 
+    /// Like `require`, for a command that has something to do without the consent too.
+    pub(super) fn is_given(self, preview: &str, question: &str) -> bool {
+        self.yes || confirm(preview, question).is_ok()
+    }
+
     /// Calls `attempt` without consent. If the server lists consequences, shows them, and calls it again once the
     /// operator agrees, or at once with `--yes`. So during an upgrade, a server of the previous release never gets
     /// the unknown field.

@@ -5,13 +5,17 @@ use std::path::Path;
 use anyhow::{Context, Result, bail};
 use cairn_admin_api::peer::CommandError;
 use cairn_admin_api::printable;
-use cairn_provisioning::api::{APPLY_PATH, ApplyRequest, BARRIER_PATH, CHECK_PATH, PREVIEW_PATH};
+use cairn_provisioning::api::{
+    APPLY_PATH, APPLY_WITHOUT_LOSSES_PATH, ApplyRequest, BARRIER_PATH, CHECK_PATH, PREVIEW_PATH,
+};
 use cairn_provisioning::{Effect, EntryPreview, Plan, Provisioned};
 use cairn_s3::dialect::Dialect;
 use serde::Serialize;
 
 use super::consent::Consent;
 use super::{Cli, block_on, report_line};
+
+const QUESTION: &str = "The changes that need consent cannot be undone. All others are made in any case. Make these too?";
 
 /// Result of one entry with the settings that it has changed, in the format of `--json`.
 #[derive(Serialize)]
@@ -49,8 +53,8 @@ pub(super) fn run(cli: &Cli, file: &Path, consent: Consent) -> Result<()> {
     }
     let harmful = previews.iter().filter(|preview| !preview.losses.is_empty());
     let losses: String = harmful.map(preview_text).collect();
-    if !losses.is_empty() {
-        consent.require(&losses)?;
+    if !losses.is_empty() && !consent.is_given(&losses, QUESTION) {
+        return apply_without_losses(cli, &plan);
     }
     let mut applied = Vec::new();
     let ended = apply(cli, &plan, previews, consent, &mut applied);
@@ -85,6 +89,20 @@ fn without_change<T>(response: Result<T, CommandError>) -> Result<T> {
         }
         Err(error) => Err(error.into()),
     }
+}
+
+/// Makes the changes that need no consent, so that no revocation waits for a yes, and then fails with the others.
+fn apply_without_losses(cli: &Cli, plan: &Plan) -> Result<()> {
+    let request = cli
+        .api
+        .post_slow(APPLY_WITHOUT_LOSSES_PATH, &plan.declarations);
+    let left_out: Vec<String> = block_on(request)??;
+    for change in &left_out {
+        report_line(&format!("left out: {}", printable::line(change)));
+    }
+    bail!(
+        "only the changes that need no consent were made: for the others, repeat the command with --yes"
+    )
 }
 
 /// Applies the entries, and adds each result to `applied`, which is therefore complete after a failure too.

@@ -12,7 +12,7 @@ use cairn_s3::dialect::Dialect;
 use futures::future::BoxFuture;
 use tokio::sync::{Mutex, MutexGuard};
 
-use super::{MissingConsent, StepError, apply_plan, check_plan, log_warnings, retry};
+use super::{MissingConsent, StepError, apply_without_losses, check_plan, log_warnings, retry};
 use crate::apply::preview::{Effect, preview};
 use crate::document::FileError;
 use crate::file::Plan;
@@ -83,7 +83,9 @@ impl Provisioner {
             let plan = self.plan.lock().await;
             log_warnings(&plan);
             check_plan(&plan, admin, u32::MAX).await?;
-            let fault = log_missing_consent(apply_plan(&plan, admin, u32::MAX).await?);
+            let fault = log_missing_consent(
+                apply_without_losses(&plan.declarations, admin, u32::MAX).await?,
+            );
             *self.fault.lock() = fault;
             Ok(())
         })
@@ -110,7 +112,13 @@ impl Provisioner {
                     return;
                 }
             }
-            let fault = match apply_plan(&plan, admin, ATTEMPTS_WHILE_RUNNING).await {
+            let fault = match apply_without_losses(
+                &plan.declarations,
+                admin,
+                ATTEMPTS_WHILE_RUNNING,
+            )
+            .await
+            {
                 Ok(missing @ Err(_)) => log_missing_consent(missing),
                 Ok(Ok(())) => {
                     let files = self.sources.files.len();
@@ -184,7 +192,10 @@ impl ProvisionerGuard<'_> {
             if purged.map_err(|cause| StepError::new("delete all IAM entities", cause))? {
                 admin.users.barrier().await;
             }
-            log_missing_consent(apply_plan(&self.plan, admin, ATTEMPTS_WHILE_RUNNING).await?);
+            log_missing_consent(
+                apply_without_losses(&self.plan.declarations, admin, ATTEMPTS_WHILE_RUNNING)
+                    .await?,
+            );
             Ok(count)
         })
     }

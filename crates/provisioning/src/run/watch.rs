@@ -12,7 +12,7 @@ use cairn_runtime::metrics::Gauge;
 use cairn_runtime::{Metrics, SharedClock, Tasks, random, text, threads};
 use cairn_s3::dialect::Dialect;
 
-use super::{apply_plan, check_plan, log_warnings};
+use super::{apply_without_losses, check_plan, log_warnings};
 use crate::file::Plan;
 
 /// Interval at which the file is checked. The check compares the content, because the modification time may
@@ -139,7 +139,8 @@ impl WatchedFile {
         loop {
             let applying = async {
                 check_plan(&plan, &self.admin, STEP_ATTEMPTS).await?;
-                anyhow::Ok(apply_plan(&plan, &self.admin, STEP_ATTEMPTS).await?)
+                let entries = &plan.declarations;
+                anyhow::Ok(apply_without_losses(entries, &self.admin, STEP_ATTEMPTS).await?)
             };
             match applying.await {
                 Err(_) if attempt < FILE_ATTEMPTS => attempt += 1,
