@@ -6,6 +6,7 @@ mod hosted;
 pub(crate) mod nodes;
 pub(crate) mod outlook;
 pub(crate) mod removal;
+mod removal_claim;
 
 use std::sync::Arc;
 use std::time::Duration;

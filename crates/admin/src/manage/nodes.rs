@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::units::counted;
-use cairn_cluster_client::topology::Layout;
 use cairn_status::inspect::metadata::query::{all_groups, chosen_voters, query_meta_nodes};
 use cairn_status::inspect::metadata::report::{GroupView, MetadataReport};
 use cairn_types::cluster::MetaNode;
@@ -20,6 +19,7 @@ use tokio::time::sleep;
 
 use super::find::{NodeRecord, find, find_group, find_meta};
 use super::removal::NodesToRemove;
+use super::removal_claim::RemovalClaim;
 use super::{ClusterManager, POLL_INTERVAL, timed_out};
 use crate::commands::removal::NodeRemoval;
 use crate::manage::ChangeResult;
@@ -92,7 +92,7 @@ impl ClusterManager {
         let name = request.node.as_str();
         let layout = self.layout().await?;
         match self.nodes_to_remove(&layout, name).await? {
-            NodesToRemove::Meta(node) => self.remove_meta(&layout, node, request.yes).await,
+            NodesToRemove::Meta(node) => self.remove_meta(node, request.yes).await,
             NodesToRemove::Storage(nodes) => {
                 let name = nodes.first().map_or(name, |node| &node.name);
                 let done = self.remove_storage(&layout, name, &nodes).await?;
@@ -101,16 +101,18 @@ impl ClusterManager {
         }
     }
 
-    async fn remove_meta(
-        &self,
-        layout: &Layout,
-        node: &MetaNode,
-        yes: bool,
-    ) -> Result<ChangeResult, ChangeError> {
+    async fn remove_meta(&self, node: &MetaNode, yes: bool) -> Result<ChangeResult, ChangeError> {
         let name = &node.name;
-        let metadata = query_meta_nodes(&self.meta, layout).await;
+        // The claim is read before the topology that is checked.
+        let claim = RemovalClaim::read(&self.meta).await?;
+        let layout = self.layout().await?;
+        let metadata = query_meta_nodes(&self.meta, &layout).await;
         check_majority_without(node, &metadata)?;
         ChangeError::require_consent(yes, loss_without(node, &metadata).as_slice())?;
+        let checked = &layout.topology().meta_nodes;
+        claim
+            .replace(node.id, checked, self.meta.clock().now())
+            .await?;
         self.change(RootMutation::RetireMeta { node: node.id })
             .await?;
         let is_gone = |_, view: &GroupView<'_>| {
