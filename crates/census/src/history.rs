@@ -295,7 +295,7 @@ impl PlaceObstacle {
         let location = &place.location;
         match self {
             Self::Missing if place.empty_location.as_ref() == Some(location) => format!(
-                "the archived objects of {name} are not found in {location}, so nothing is written to the tier or \
+                "the archived objects of {name} are not all found in {location}, so nothing is written to the tier or \
                  deleted from it: if the tier has moved since the restored time, set its present address; if they are \
                  lost for good, run `cairn admin accept-place {name}`"
             ),

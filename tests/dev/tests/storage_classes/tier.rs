@@ -449,22 +449,27 @@ fn store_whose_tier_was_taken_over_only_reads_it_and_expires_nothing_until_it_is
 }
 
 #[test]
-fn promoted_store_writes_nothing_to_a_tier_that_has_none_of_its_objects() {
+fn promoted_store_writes_nothing_to_a_tier_that_lacks_one_of_its_objects() {
     let pair = Pair::start("tier-abandoned");
     let server = &pair.server;
-    for key in ["kept", "deleted"] {
+    let archive = |key| {
         put_cold(server, key, KIB);
         eventually(server, || is_archived(server, key));
-    }
+    };
+    archive("moved");
+    let moved = pair.copies();
+    archive("left");
+    archive("deleted");
     lose_to_another_copy(&pair);
-    for copy in pair.copies() {
+    for copy in moved {
         succeed(&pair.tier, object("DELETE", &copy));
     }
+    let left = pair.copies();
     put_cold(server, "new", KIB);
 
     admin(server, "promote");
     eventually(server, || server.admin_status().contains("has moved since"));
-    assert!(pair.copies().is_empty());
+    assert_eq!(pair.copies(), left);
 
     admin(server, "accept-place tiers.cold");
     eventually(server, || is_archived(server, "new"));

@@ -27,18 +27,18 @@ pub(super) struct Sample {
 enum Presence {
     /// The tier has all copies that it must have.
     Whole,
-    /// Some are missing or unreadable.
+    /// No copy of a version is missing, but some are unreadable, or none was found.
     Doubtful,
-    /// A lookup has failed, and none has found its copy.
+    /// A lookup has failed, and none has found its copy or shown a loss.
     Unknown(io::Error),
-    /// Versions refer to the tier, but it has none of the copies.
-    Absent,
+    /// The copy of a version is missing.
+    Incomplete,
 }
 
 impl Place {
     /// Enters the present location in `record`, and returns whether the store may use it. The record of a tier keeps
     /// its former location for as long as a sample of its copies is not found at the new one. A promoted store does not
-    /// take over a tier that has none of them either, because the tier may have moved since the restored point.
+    /// take over a tier that lacks one of them either, because the tier may have moved since the restored point.
     pub(super) async fn enter_location(
         &self,
         connection: &Connection,
@@ -61,7 +61,7 @@ impl Place {
                     Presence::Whole => false,
                     Presence::Doubtful => has_moved,
                     Presence::Unknown(error) if !has_moved => return Err(error.into()),
-                    Presence::Unknown(_) | Presence::Absent => true,
+                    Presence::Unknown(_) | Presence::Incomplete => true,
                 };
             if lacks_copies {
                 record.empty_location = Some(self.location.clone());
@@ -125,9 +125,9 @@ impl Place {
         }
         // The probe of the tier reports a failure.
         Ok(match (has_found_one, has_missed_one, failures.pop()) {
+            (_, true, _) => Presence::Incomplete,
             (true, false, None) => Presence::Whole,
-            (false, true, None) => Presence::Absent,
-            (false, _, Some(error)) => Presence::Unknown(error),
+            (false, false, Some(error)) => Presence::Unknown(error),
             _ => Presence::Doubtful,
         })
     }
