@@ -334,7 +334,7 @@ fn dry_run_shows_each_change_with_the_objects_that_are_due_and_makes_none() {
 
     assert_contains(
         &store.admin(&["provision", &path, "--yes"]),
-        &["updated bucket photos", "expiry under \"old/\""],
+        &["updated bucket photos", unmatched],
     );
     assert_contains(&store.admin(&["provision", &path]), &["up to date"]);
     store.admin(&["bucket", "expire", "photos/logs", "--days", "9999"]);
