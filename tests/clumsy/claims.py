@@ -254,6 +254,17 @@ def find_unannounced(owner: Owner, kinds: set[str]) -> str | None:
     return None
 
 
+def read_failing_jobs(_owner: Owner, status: Status) -> set[str] | None:
+    return {finding["subject"] for finding in status.findings if finding["kind"] == "job-failing"} or None
+
+
+def find_working_job(owner: Owner, names: set[str]) -> str | None:
+    """The cure of the finding sends the operator to `activity`, which must show the job."""
+    text = owner.machine.admin("activity").stdout
+    unlisted = sorted(name for name in names if f"\n  {name} " not in text)
+    return f"`cairn admin activity` shows no failure of {', '.join(unlisted)}" if unlisted else None
+
+
 def read_sleep(_owner: Owner, status: Status) -> int | None:
     return status.field("server", "rest", "checked_ms")
 
@@ -279,6 +290,7 @@ CLAIMS = [
     UNUSED,
     Claim("health-path", read_health, call_health_path, AREAS),
     Claim("announced", read_lasting_problems, find_unannounced, []),
+    Claim("failing-jobs", read_failing_jobs, find_working_job, []),
     Claim("acknowledged", read_availability, read_everything, AREAS),
     Claim("survives", read_survival, lose_disks, ["disks", "keys"]),
     Claim("restart", lambda _, status: status.is_healthy or None, restart_a_copy, ["disks", "keys"]),

@@ -10,7 +10,7 @@ pub use cairn_rpc::identity::Role;
 use cairn_rpc::proto::meta::reports_client::ReportsClient;
 use cairn_rpc::proto::meta::{self, ListProcessesRequest, UpgradeWithoutRequest};
 pub use cairn_rpc::proto::meta::{
-    OwnFindings, ProcessReport, ReportedCertificate, ReportedFinding,
+    FailingJob, OwnFindings, ProcessReport, ReportedCertificate, ReportedFinding,
 };
 use cairn_types::id::NodeId;
 use futures::future::BoxFuture;

@@ -203,6 +203,7 @@ impl Inspector {
             .findings
             .extend(census::check_age(&status, self.uptime()));
         backup::restore::add(&mut status, restore.as_ref());
+        processes::jobs::remove_explained(&mut status.findings);
         let problems = status.findings.iter().filter(|finding| !finding.warning);
         status.problems = problems.map(|problem| problem.message.clone()).collect();
         status

@@ -105,6 +105,11 @@ kinds! {
         cure: "Bring back the missing disks, or in a cluster the metadata nodes. If they are lost for good, run `cairn recover`.",
         page: EMERGENCIES,
     }
+    FormatTooOld = "format-too-old", Outage, "Metadata format too old" {
+        meaning: "The store has an old metadata format, and some processes hold back the new one.",
+        consequence: "No S3 request is served, and no background work runs.",
+        cure: "Start the named processes with this release, or go on without a storage node that is gone.",
+    }
     NoGateway = "no-gateway", Outage, "No gateway" {
         meaning: "No gateway is reporting to the metadata nodes, so no client is served.",
         consequence: "No S3 request is served.",
@@ -506,6 +511,12 @@ kinds! {
         consequence: "Users, keys or buckets differ from the file.",
         cure: "Correct the file, or review and confirm its changes with `cairn admin provision FILE`.",
         page: PROVISIONING,
+    }
+    JobFailing = "job-failing", Warning, "Background job keeps failing" {
+        meaning: "Every run of a periodic job has failed for ten minutes or more, and no other finding names a cause.",
+        consequence: "The work of that job is not done, such as freeing space or applying lifecycle rules.",
+        cure: "Remove the cause of the error in the message. `cairn admin activity` shows it in full. The warning ends with the next successful run.",
+        page: TROUBLESHOOTING,
     }
     DenyIneffective = "deny-ineffective", Warning, "Deny without effect" {
         meaning: "A `Deny` in a stored policy can never match, for example because an action is misspelt.",

@@ -48,7 +48,8 @@ fn states_have_their_released_words() {
     );
     assert_words(
         NotReadyReason::ALL,
-        "starting, stopping, no-cluster, not-registered-yet, restoring, release-too-old, wrong-master-key, \
+        "starting, stopping, no-cluster, not-registered-yet, restoring, release-too-old, format-too-old, \
+         wrong-master-key, \
          no-disk-in-service, no-metadata-leader, metadata-disk-full, no-write-quorum, writes-refused, problem, \
          stale-check",
     );
@@ -85,7 +86,8 @@ fn closed_enums_have_their_released_words() {
 fn kinds_of_findings_have_their_released_words() {
     assert_words(
         FindingKind::ALL,
-        "no-leader, no-gateway, restoring, not-checked, check-pending, restart-blocked, config-not-loaded, \
+        "no-leader, format-too-old, no-gateway, \
+         restoring, not-checked, check-pending, restart-blocked, config-not-loaded, \
          certificate-expiring, certificate-renewal-due, meta-node-unreachable, not-voter, replica-behind, replica-stopped, \
          replicas-differ, histories-differ, meta-disk-full, metadata-damaged, backup-stale, \
          backup-misconfigured, place-missing, other-copy, quiet-in-use, empty-store, backup-failing, \
@@ -96,7 +98,8 @@ fn kinds_of_findings_have_their_released_words() {
          uploads-abandoned, root-keys-differ, upgrade-waiting, disk-read-only, under-replicated-versions, \
          unreadable-versions, census-outdated, clock-stepped, clock-catching-up, import-held, disks-shared, \
          disk-slow, repair-stuck, repair-paused, collector-off, quiet, census-missing, master-key-lost, \
-         master-key-copy, key-file-readable, provisioning-incomplete, deny-ineffective, vault-token-expiring, encryption-differs, \
+         master-key-copy, key-file-readable, provisioning-incomplete, job-failing, \
+         deny-ineffective, vault-token-expiring, encryption-differs, \
          tier-missing, tier-failing, tier-keeps-space, \
          consumer-failing, consumer-lagging, consumer-missed-changes, replication-refused, \
          alerts-failing, alerts-misconfigured",

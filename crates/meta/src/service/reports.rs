@@ -21,7 +21,7 @@ const ADMIN_CALLERS: &[Role] = &[Role::Gateway, Role::Meta];
 /// Timeout for a majority to confirm this node as the leader of the root group.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Maximum length of an encoded report in bytes, without its `TEXTS` and its own findings.
+/// Maximum length of an encoded report in bytes, without its `TEXTS`, its own findings and its failing jobs.
 const REPORT_LEN_MAX: usize = 960;
 
 /// Texts in which a report describes a fault of its process, the most important first.
@@ -37,10 +37,10 @@ const OBSTACLE_LEN_MAX: usize = 400;
 /// Maximum number of `TEXTS` in a list. With more, the longest list would not fit into one message.
 const LISTED_OBSTACLES_MAX: usize = 64;
 
-/// Maximum encoded length of the own findings of one process in bytes.
+/// Maximum encoded length of the own findings of one process in bytes, and that of its failing jobs.
 const FINDINGS_LEN_MAX: usize = 4 << 10;
 
-/// Maximum encoded length of the own findings of all processes in a list, in bytes. Empty ones need no room.
+/// Maximum encoded length of the own findings and failing jobs of all processes in a list, in bytes.
 const LISTED_FINDINGS_LEN_MAX: usize = 16 << 10;
 
 /// Additional bytes in the report of a metadata node, for 16 names of tiers.
@@ -84,6 +84,9 @@ impl Reports for ReportService {
         report
             .own_findings
             .take_if(|own| own.encoded_len() > FINDINGS_LEN_MAX);
+        if jobs_len(&report) > FINDINGS_LEN_MAX {
+            report.failing_jobs.clear();
+        }
         if is_too_long(&report, role) {
             return Err(invalid("the report is too long"));
         }
@@ -142,13 +145,22 @@ fn is_too_long(report: &ProcessReport, role: Role) -> bool {
     let tiers_len_max = if role == Role::Meta { TIERS_LEN_MAX } else { 0 };
     let mut copy = report.clone();
     let lengths = TEXTS.map(|text| text(&mut copy).len());
-    let texts_len = lengths.iter().sum::<usize>() + findings_len(report);
+    let texts_len = lengths.iter().sum::<usize>() + findings_len(report) + jobs_len(report);
     lengths.iter().any(|len| *len > OBSTACLE_LEN_MAX)
         || report.encoded_len() > REPORT_LEN_MAX + tiers_len_max + texts_len
 }
 
 fn findings_len(report: &ProcessReport) -> usize {
     report.own_findings.as_ref().map_or(0, Message::encoded_len)
+}
+
+/// Returns the encoded length of the failing jobs, with two bytes each for the tag and for the length.
+fn jobs_len(report: &ProcessReport) -> usize {
+    report
+        .failing_jobs
+        .iter()
+        .map(|job| job.encoded_len() + 4)
+        .sum()
 }
 
 /// Leaves out the texts beyond the limits of a list. They appear when the first ones have been removed.
@@ -158,6 +170,15 @@ fn with_limited_texts(mut processes: Vec<meta::ListedProcess>) -> Vec<meta::List
         match room.checked_sub(findings_len(report)) {
             Some(left) => room = left,
             None => report.own_findings = None,
+        }
+    }
+    for report in processes
+        .iter_mut()
+        .filter_map(|process| process.report.as_mut())
+    {
+        match room.checked_sub(jobs_len(report)) {
+            Some(left) => room = left,
+            None => report.failing_jobs.clear(),
         }
     }
     let mut listed = 0;

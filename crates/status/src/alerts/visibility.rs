@@ -5,7 +5,7 @@ use cairn_admin_api::status::{
 };
 
 use super::observation::{Key, Owner};
-use crate::inspect::processes::own_findings;
+use crate::inspect::processes::{jobs, own_findings};
 
 /// Returns whether a check would have missed the finding, because it could not see the part that is concerned.
 pub(super) fn is_hidden(status: &ClusterStatus, key: &Key) -> bool {
@@ -76,12 +76,16 @@ fn is_source_missing(status: &ClusterStatus, kind: FindingKind) -> bool {
         Kind::NotChecked
         | Kind::StorageNodeCutOff
         | Kind::TierMissing
+        | Kind::FormatTooOld
         | Kind::UpgradeWaiting
         | Kind::RestartBlocked
         | Kind::ConfigNotLoaded
         | Kind::CertificateExpiring
         | Kind::CertificateRenewalDue
         | Kind::MasterKeyLost => lacks_reports,
+        Kind::JobFailing => {
+            (lacks_reports && status.server.is_none()) || jobs::is_explained(&status.findings)
+        }
         Kind::NoGateway | Kind::EncryptionDiffers => lacks_gateways,
         Kind::WritesRefused => status.has_finding(&[Kind::NoWriteQuorum, Kind::MetaDiskFull]),
         Kind::UnreadableBlobs => status.unreadable_blobs.is_none(),

@@ -252,6 +252,7 @@ impl Inspector {
             list,
             self.meta.clock().now(),
         ));
+        findings.extend(processes::jobs::check(own, list));
         let capacity_bytes = status.disks.iter().map(|disk| disk.capacity_bytes).sum();
         let process = list.map(|_| own.name.as_str());
         findings.extend(self.self_checks.check_key_files(process));

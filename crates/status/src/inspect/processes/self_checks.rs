@@ -8,8 +8,10 @@ use cairn_admin_api::printable::{foreign, quote};
 use cairn_admin_api::status::{Finding, FindingKind};
 use cairn_cluster_client::reports::{OwnFindings, ProcessReport, ReportedCertificate};
 use cairn_runtime::Mutex;
+use cairn_runtime::jobs::lasting_failures;
 use cairn_types::time::Timestamp;
 
+use super::jobs;
 use super::reported::certificate_finding;
 
 /// Maximum length of `ProcessReport::restart_obstacle`, `unloaded_edit` and `settings_fault` in bytes.
@@ -97,7 +99,7 @@ impl SelfChecks {
         self.0.lock().own_findings = Some(findings);
     }
 
-    /// Returns `report` with the results of these checks.
+    /// Returns `report` with the results of these checks, and with the jobs of this process that keep failing.
     #[must_use]
     pub fn add_to(&self, report: ProcessReport) -> ProcessReport {
         let results = self.0.lock();
@@ -110,6 +112,7 @@ impl SelfChecks {
             settings_fault: results.settings_fault.clone(),
             certificates: certificates.cloned().collect(),
             own_findings: results.own_findings.clone(),
+            failing_jobs: jobs::encode(lasting_failures()),
             ..report
         }
     }
