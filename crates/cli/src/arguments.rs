@@ -372,10 +372,14 @@ pub(crate) enum AdminCommand {
     },
     /// Show the used space, and when the disks will be full.
     Capacity,
-    /// Show recent traffic, periodic jobs, warnings and failed requests.
+    /// Show recent traffic, failing jobs, warnings and failed requests.
     ///
     /// Covers all processes. The traffic is that of the last day.
-    Activity,
+    Activity {
+        /// List all periodic jobs with their last runs, not only the failing ones.
+        #[arg(long)]
+        jobs: bool,
+    },
     /// Show the busiest users, buckets and addresses of the last minutes.
     ///
     /// Covers all gateways. The share of time is the part of all requests' time, without waits for their clients.

@@ -157,7 +157,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
             command: None | Some(reports::PlacementGroupCommand::List),
         } => reports::placement_groups(&cli()?)?,
         AdminCommand::Capacity => reports::capacity(&cli()?)?,
-        AdminCommand::Activity => activity::run(&cli()?)?,
+        AdminCommand::Activity { jobs } => activity::run(&cli()?, *jobs)?,
         AdminCommand::Top(top) => top::run(&cli()?, top)?,
         AdminCommand::Requests(search) => requests::run(&cli()?, search)?,
         AdminCommand::Trace(trace) => trace::run(&cli()?, trace)?,

@@ -109,7 +109,13 @@ impl Text for Activity {
     }
 }
 
-pub(super) fn run(cli: &Cli) -> Result<()> {
+pub(super) fn run(cli: &Cli, lists_all_jobs: bool) -> Result<()> {
     let activity: Activity = request(cli.api.get(PATH))?;
-    cli.print(&activity, || activity.text())
+    cli.print(&activity, || {
+        let mut shown = activity.clone();
+        if !lists_all_jobs {
+            jobs::keep_failing(&mut shown.jobs);
+        }
+        shown.text()
+    })
 }

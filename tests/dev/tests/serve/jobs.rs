@@ -46,6 +46,9 @@ fn jobs_are_listed_with_their_last_run_and_error() {
     let line = lines.find(|line| line.starts_with(RELOAD)).unwrap();
     assert!(line.contains("last run "), "{text}");
     assert!(lines.next().unwrap().starts_with("failing: "), "{text}");
+    assert!(!text.contains("scrub disks"), "{text}");
+    let all = server.admin(&["activity", "--jobs"]).stdout;
+    assert!(all.contains("scrub disks"), "{all}");
 
     fs::write(&file, key).unwrap();
     let recovered = wait_for_job(&server, RELOAD, |job| job["is_failing"] == false);

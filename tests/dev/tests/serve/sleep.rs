@@ -51,7 +51,12 @@ fn idle_server_leaves_its_disks_alone_until_a_request_needs_them() {
     let text = server.admin(&["status"]).stdout;
     assert!(text.contains("the disks rest: last checked"), "{text}");
     assert!(server.admin(&["repair"]).stdout.contains("repair is on"));
-    assert!(server.admin(&["activity"]).stdout.contains("scrub disks"));
+    assert!(
+        server
+            .admin(&["activity", "--jobs"])
+            .stdout
+            .contains("scrub disks")
+    );
     assert_eq!(status_now(&server)["server"]["rest"], sleep);
     assert!(server.scrape().sum("cairn_cluster_disks_resting", &[]) > 0.0);
 

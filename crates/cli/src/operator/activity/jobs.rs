@@ -1,5 +1,6 @@
 //! List of the periodic jobs in `cairn admin activity`: one line for each name, whatever the number of processes.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use cairn_admin::activity::{JobStatus, Reported};
@@ -8,6 +9,13 @@ use cairn_admin_api::units::{Micros, Time, counted};
 
 /// Maximum number of processes whose errors are shown for one job.
 const ERRORS_MAX: usize = 3;
+
+/// Removes the jobs that fail in no process.
+pub(super) fn keep_failing(jobs: &mut Vec<Reported<JobStatus>>) {
+    let failing = jobs.iter().filter(|job| job.entry.is_failing);
+    let names: BTreeSet<_> = failing.map(|job| job.entry.name.clone()).collect();
+    jobs.retain(|job| names.contains(&job.entry.name));
+}
 
 /// Writes the jobs, the failing ones first. They must be in the order of their names.
 pub(super) fn write(
@@ -128,5 +136,11 @@ mod tests {
         activity.jobs.insert(0, healthy);
         let text = activity.text();
         assert!(text.contains("jobs:\n  scrub disks "), "{text}");
+        assert!(text.contains("  check disks "), "{text}");
+
+        keep_failing(&mut activity.jobs);
+        let text = activity.text();
+        assert!(text.contains("; 2 failures, "), "{text}");
+        assert!(!text.contains("check disks"), "{text}");
     }
 }
