@@ -76,8 +76,7 @@ class Owner(Operator):
             places["CAIRN_META_INLINE_PERCENT"] = "0"
         if self.backup:
             self.shell.run(f"mkdir -p {self.backup}")
-            # On one server, the earlier name of the setting means the same.
-            places["CAIRN_BACKUP_DESTINATION" if self.seed % 4 else "CAIRN_BACKUP_URL"] = str(self.backup)
+            places["CAIRN_BACKUP_DESTINATION"] = str(self.backup)
         if self.random.random() < 0.2:
             places |= self.start_tier()
         # Some stores have grown, and their configuration names only the first disks.

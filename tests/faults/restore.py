@@ -1,9 +1,7 @@
 """Loss of the majority of the metadata nodes."""
 
 import subprocess
-import tempfile
 import time
-from pathlib import Path
 
 from cluster import Cluster, Shape
 from history import History, Load, in_parallel
@@ -40,6 +38,8 @@ def rebuild(run: Run, cluster: Cluster, destroyed: list[str], source: str) -> No
     for name in destroyed:
         cluster.disks[name][0].replace()
     run.fire("destroy-metadata", " ".join(destroyed))
+    if source == "--from-disks":
+        cluster.start(cluster.names("storage"))
     restored = restore_metadata(cluster, source)
     assert restored.returncode == 0, restored.stderr
     cluster.start(cluster.names())
@@ -64,14 +64,11 @@ def restore_from_replica(run: Run) -> None:
 
 def restore_from_backup(run: Run) -> None:
     """all metadata destroyed, restored from a backup"""
-    with (
-        tempfile.TemporaryDirectory(prefix="cairn-backup-") as backup,
-        run.cluster(Shape(settings={"backup.url": backup, "backup.interval": "1h"})) as (cluster, history),
-    ):
+    with run.cluster(Shape(settings={"backup.interval": "1h"})) as (cluster, history):
         work(run, history)
         cluster.admin("backup", "now", "--wait")
         unshipped = history.store(20, 300 * KIB)
-        restore(run, cluster, cluster.names("meta"), "--from-backup")
+        restore(run, cluster, cluster.names("meta"), "--from-disks")
         # These writes may be lost, but only as a whole, and fsck has to find their shards.
         history.allow_loss(unshipped)
         lost = sum(response.status == 404 for response in in_parallel(history.read, unshipped))
@@ -130,39 +127,31 @@ def backup_cost(run: Run) -> None:
 
 def restores_during_work(run: Run) -> None:
     """restores at 50 random moments during conversion, transitions, drains and deletions"""
-    with tempfile.TemporaryDirectory(prefix="cairn-backup-") as scratch:
-        place, away = Path(scratch, "place"), Path(scratch, "away")
-        place.mkdir()
-        settings = {"backup.url": place, "lifecycle.day": "100ms", "meta.data_groups": 2, **QUICK_REMOVAL}
-        with run.cluster(Shape(nodes=7, settings=settings)) as (cluster, history):
-            cluster.gateways()[0].configure("lifecycle", TRANSITION)
-            untouched, reads, lost = history.store(20, 200 * KIB), 0, set()
-            run.expect("converted", "transitioned", "moved")
-            for number, backup in enumerate(run.schedule(["backup-works", "backup-away"], run.scaled(50))):
-                cluster.admin("promote")
-                cluster.admin("collector", "on")
-                cluster.admin("storage-class", "set", "STANDARD_IA", "--yes", "--profile", ("2+1", "2+2")[number % 2])
-                untouched += history.store(3, 200 * KIB)
-                deleted = history.store(3, 200 * KIB)
-                cluster.admin("backup", "now", "--wait", exit_codes=(0, 2))
-                if backup == "backup-away":
-                    place.rename(away)
-                run.fire(backup)
-                drained = run.chance.choice(cluster.names("storage"))
-                in_parallel(lambda key: history.write(key, None), deleted)
-                relocate_for_a_while(run, cluster, drained)
-                cluster.kill(cluster.names())
-                if away.exists():
-                    away.rename(place)
-                rebuild(run, cluster, cluster.names("meta"), "--from-backup")
-                # A deletion after the restored time has to be repeated.
-                in_parallel(lambda key: history.write(key, None), deleted)
-                responses = in_parallel(history.read, untouched)
-                lost |= {key.name for key, read in zip(untouched, responses, strict=True) if read.status != 200}
-                reads += len(responses)
-                cluster.admin("node", "drain", drained, "--cancel")
-            run.report(f"{len(lost)} of {len(untouched)} untouched objects lost in {reads:,} reads", is_met=not lost)
-            check_all(cluster, history)
+    settings = {"backup.interval": "1h", "lifecycle.day": "100ms", "meta.data_groups": 2, **QUICK_REMOVAL}
+    with run.cluster(Shape(nodes=7, settings=settings)) as (cluster, history):
+        cluster.gateways()[0].configure("lifecycle", TRANSITION)
+        untouched, reads, lost = history.store(20, 200 * KIB), 0, set()
+        run.expect("converted", "transitioned", "moved")
+        for number in range(run.scaled(50)):
+            cluster.admin("promote")
+            cluster.admin("collector", "on")
+            cluster.admin("storage-class", "set", "STANDARD_IA", "--yes", "--profile", ("2+1", "2+2")[number % 2])
+            untouched += history.store(3, 200 * KIB)
+            deleted = history.store(3, 200 * KIB)
+            cluster.admin("backup", "now", "--wait", exit_codes=(0, 2))
+            drained = run.chance.choice(cluster.names("storage"))
+            in_parallel(lambda key: history.write(key, None), deleted)
+            relocate_for_a_while(run, cluster, drained)
+            cluster.kill(cluster.names())
+            rebuild(run, cluster, cluster.names("meta"), "--from-disks")
+            # A deletion after the restored time has to be repeated.
+            in_parallel(lambda key: history.write(key, None), deleted)
+            responses = in_parallel(history.read, untouched)
+            lost |= {key.name for key, read in zip(untouched, responses, strict=True) if read.status != 200}
+            reads += len(responses)
+            cluster.admin("node", "drain", drained, "--cancel")
+        run.report(f"{len(lost)} of {len(untouched)} untouched objects lost in {reads:,} reads", is_met=not lost)
+        check_all(cluster, history)
 
 
 def relocate_for_a_while(run: Run, cluster: Cluster, drained: str) -> None:

@@ -50,24 +50,6 @@ def versions(place: Client, prefix: str) -> list[tuple[str, str, bool]]:
     return [(entry.key, entry.id, entry.size is not None) for entry in entries]
 
 
-def expire_without_locks(place: Client, body: bytes) -> None:
-    """Expires points that have no lock, and leaves one behind a delete marker, as earlier releases have stored them."""
-    store = Store("original", place, "attacked")
-    url = store.variables.pop("CAIRN_BACKUP_DESTINATION")
-    store.variables |= {"CAIRN_BACKUP_URL": url, "CAIRN_BACKUP_RETENTION": "1ms"}
-    with store:
-        store.s3.ok("PUT", "files")
-        store.s3.ok("PUT", "files/report", body)
-        store.backup("now --wait")
-        first = min(key for key, _, _ in versions(place, "attacked/") if "/points/" in key)
-        content = place.ok("GET", f"{BUCKET}/{first}").body
-        for _ in range(3):
-            assert store.backup("now --wait")["locked_until_ms"] is None
-    assert not versions(place, first), "an expired point keeps no version"
-    place.ok("PUT", f"{BUCKET}/{first}", content)
-    place.ok("DELETE", f"{BUCKET}/{first}")
-
-
 def attack(place: Client) -> None:
     """Deletes each version that can be deleted, and hides the others behind garbage and a delete marker."""
     for key, version, _ in versions(place, "attacked/"):
@@ -81,8 +63,9 @@ def attack(place: Client) -> None:
 
 def survive_an_attack(place: Client) -> None:
     body = os.urandom(9 * MIB)
-    expire_without_locks(place, body)
     with Store("original", place, "attacked") as store:
+        store.s3.ok("PUT", "files")
+        store.s3.ok("PUT", "files/report", body)
         report = store.backup("verify --wait")
         point = report["restorable_ms"]
         assert report["locked_until_ms"] == point + 2 * DAY_MS, report

@@ -40,6 +40,7 @@ from store import (
     describe_reports,
     describe_versions,
     remote_server,
+    reserved,
 )
 from waiting import WaitFailed, wait_until
 
@@ -424,10 +425,9 @@ def check_server(binary: Path, manifest: Json, release: Path, scratch: Path) -> 
     if EXPIRING_BUCKET in manifest["buckets"] or RULES_BUCKET in manifest["buckets"]:
         server.variables |= {"CAIRN_LIFECYCLE_DAY": "200ms", "CAIRN_TEST_SHORT_DAYS": "1"}
     backup = scratch / manifest["backup"] if "backup" in manifest else None
-    backup_variable = manifest.get("backup_variable", "CAIRN_BACKUP_URL")
     yield from check_released_points(binary, manifest, release, scratch)
     if backup:
-        server.variables |= {backup_variable: backup, "CAIRN_BACKUP_RETENTION": BACKUP_RETENTION}
+        server.variables |= {"CAIRN_BACKUP_DESTINATION": backup, "CAIRN_BACKUP_RETENTION": BACKUP_RETENTION}
     continued = None
     for start in ("first start", "second start"):
         with server:
@@ -465,6 +465,37 @@ def check_fixed_cluster(binary: Path, manifest: Json, release: Path, scratch: Pa
         yield from check_changes(cluster, manifest, release)
 
 
+def check_metadata_backup(binary: Path, manifest: Json, release: Path, scratch: Path) -> Iterator[str]:
+    """Restores a backup of the metadata alone beside the recorded disks, and backs up everything to the same place."""
+    place = scratch / manifest["metadata_backup"]
+    cluster = FixedCluster(binary, scratch, manifest["nodes"], manifest["root"])
+
+    def restore(source: Path, *options: str, refusal: str = "") -> Iterator[str]:
+        command: list[str | Path] = [binary, "admin", "restore-metadata", "--from-backup", source, *options]
+        environment = cluster.environment_of("meta-1")
+        result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+        if result.returncode != int(bool(refusal)) or refusal not in result.stderr:
+            yield f"restore from {source.name} with {options}: exit code {result.returncode}, {result.stderr}"
+
+    damaged = shutil.copytree(place, scratch / "damaged")
+    for segment in damaged.glob("*/*/log/*"):
+        segment.write_bytes(segment.read_bytes()[:-1])
+    own = next(damaged.iterdir())
+    (damaged / ("f" * 32)).symlink_to(own)
+    with reserved(manifest["nodes"]["host"]):
+        yield from restore(damaged, refusal="--cluster-id")
+        yield from restore(damaged, "--cluster-id", own.name, refusal="--accept-loss")
+        yield from restore(damaged, "--cluster-id", own.name, "--accept-loss")
+        yield from restore(place, "--history=1", refusal="--history 0 ")
+        yield from restore(place)
+    cluster.variables["CAIRN_BACKUP_DESTINATION"] = place
+    with cluster:
+        yield from check_contents(cluster, manifest, release, "restored cluster")
+        for command in ("recover --real", "admin backup verify --wait"):
+            result = cluster.run(*command.split())
+            yield from differences(0, result.returncode, f"exit code of {command}: {result.stdout}{result.stderr}")
+
+
 def check_cluster(binary: Path, manifest: Json, release: Path, scratch: Path) -> Iterator[str]:
     """Restores the backup onto a cluster, opens the recorded nodes, and restores their next backup onto a server."""
     yield from check_restore_onto_cluster(binary, manifest, release, scratch)
@@ -483,6 +514,8 @@ def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
     check_store = (
         check_cluster if "cluster" in manifest else check_fixed_cluster if "nodes" in manifest else check_server
     )
+    if "metadata_backup" in manifest:
+        check_store = check_metadata_backup
     with remote_server(binary, scratch, manifest) if "remote" in manifest else contextlib.nullcontext():
         yield from check_store(binary, manifest, release, scratch)
 

@@ -47,8 +47,8 @@ class FixedCluster(Store):
     def environment(self) -> dict[str, str]:
         return self.keys | {"CAIRN_CONSOLE_ADDRESS": self.console}
 
-    def start(self, name: str) -> None:
-        """Starts the process with this name, which begins with its role."""
+    def environment_of(self, name: str) -> dict[str, str]:
+        """Returns the variables of the process with this name, which begins with its role."""
         role = name.partition("-")[0]
         variables = self.keys | self.nodes["variables"] | self.nodes["processes"][name] | self.variables
         if role == "gateway":
@@ -57,7 +57,10 @@ class FixedCluster(Store):
                 variables["CAIRN_WEBSITE_ADDRESS"] = self.website
         else:
             variables["CAIRN_CONSOLE_ADDRESS"] = free_address()
-        environment = {key: str(value).replace("{home}", str(self.home)) for key, value in variables.items()}
+        return {key: str(value).replace("{home}", str(self.home)) for key, value in variables.items()}
+
+    def start(self, name: str) -> None:
+        role, environment = name.partition("-")[0], self.environment_of(name)
         # The first releases require a configuration file.
         config = self.home / "empty.toml"
         config.touch()

@@ -66,8 +66,8 @@ def begin_upload(s3: BaseClient, key: str) -> tuple[Json, Json]:
     return upload, {"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1, Body=body(20_000))["ETag"]}
 
 
-def record_cluster(binary: Path, scratch: Path, host: str) -> Json:
-    """Fills three metadata nodes and four storage nodes, and stops them gracefully."""
+def cluster_nodes(host: str) -> Json:
+    """Returns the field `nodes` of a manifest, for three metadata nodes and four storage nodes."""
     members = {f"meta-{number}": f"{host}:1910{number}" for number in (1, 2, 3)}
     processes: dict[str, dict[str, str]] = {}
     for name, address in members.items():
@@ -87,7 +87,12 @@ def record_cluster(binary: Path, scratch: Path, host: str) -> Json:
         "CAIRN_MASTER_KEY": secrets.token_hex(32),
         "CAIRN_NODE_WORKER_THREADS": "1",
     }
-    nodes = {"host": host, "variables": shared, "processes": processes}
+    return {"host": host, "variables": shared, "processes": processes}
+
+
+def record_cluster(binary: Path, scratch: Path, host: str) -> Json:
+    """Fills a cluster, and stops it gracefully."""
+    nodes = cluster_nodes(host)
     cluster = FixedCluster(binary, scratch, nodes, ROOT)
     # A build without optimization has large stack frames.
     cluster.variables["RUST_MIN_STACK"] = 32 * 2**20
@@ -98,6 +103,25 @@ def record_cluster(binary: Path, scratch: Path, host: str) -> Json:
     for bucket in manifest["buckets"].values():
         settings = bucket["settings"].items()
         bucket["settings"] = {call: reply for call, reply in settings if reply.get("error") != "NotImplemented"}
+    return manifest
+
+
+def record_metadata_backup(binary: Path, scratch: Path, host: str) -> Json:
+    """Keeps the storage disks of a cluster, and a backup of its metadata alone. No release after a36d489c writes one."""
+    nodes = cluster_nodes(host)
+    (scratch / "backup").mkdir()
+    cluster = FixedCluster(binary, scratch, nodes, ROOT)
+    cluster.variables["CAIRN_BACKUP_URL"] = scratch / "backup"
+    with cluster:
+        manifest = fill(cluster, scratch) | {"nodes": nodes, "metadata_backup": "backup"}
+        must(cluster, "admin", "backup", "now", "--wait")
+        must(cluster, "admin", "key", "rotate", "default")
+        for size in (100, 70_000):
+            cluster.client(ROOT).put_object(Bucket=BUCKET, Key="only-in-the-log", Body=body(size))
+        must(cluster, "admin", "backup", "verify", "--wait")
+        manifest["buckets"] = describe_buckets(cluster, manifest)
+        assert cluster.stop() == 0
+    subprocess.run(["rm", "-r", *scratch.glob("meta-?")], check=True)
     return manifest
 
 
@@ -158,7 +182,7 @@ def record_histories(binary: Path, scratch: Path, host: str | None) -> Json:
         else:
             (scratch / "backup").mkdir()
             place = {"destination": str(scratch / "backup")}
-            manifest |= {"backup": "backup", "backup_variable": "CAIRN_BACKUP_DESTINATION"}
+            manifest |= {"backup": "backup"}
 
         def server_in(name: str, point: str | None = None) -> ProductionServer:
             disk = scratch / name / "data"
@@ -194,16 +218,16 @@ def record_histories(binary: Path, scratch: Path, host: str | None) -> Json:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("kind", choices=("cluster", "histories"), help="what to record")
+    recorders = {"cluster": record_cluster, "histories": record_histories, "metadata": record_metadata_backup}
+    parser.add_argument("kind", choices=recorders, help="what to record")
     parser.add_argument("binary", type=Path, help="cairn binary of the release")
     parser.add_argument("release", type=Path, help="new folder, named after the commit of the release")
     parser.add_argument("--host", help="loopback address that no other folder has, for a cluster or a remote server")
     arguments = parser.parse_args()
-    if arguments.kind == "cluster" and not arguments.host:
+    if arguments.kind != "histories" and not arguments.host:
         parser.error("a cluster needs --host")
-    record = record_cluster if arguments.kind == "cluster" else record_histories
     with tempfile.TemporaryDirectory(prefix="released-") as scratch:
-        manifest = record(arguments.binary, Path(scratch), arguments.host)
+        manifest = recorders[arguments.kind](arguments.binary, Path(scratch), arguments.host)
         arguments.release.mkdir()
         leftovers = ["--exclude=./*.toml", "--exclude=./*-[0-9].log", "--exclude=server.log"]
         packing = ["tar", "--sparse", "--no-wildcards-match-slash", *leftovers, "-cJf"]

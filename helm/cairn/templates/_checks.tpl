@@ -34,7 +34,7 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
   {{- else if $.Values.dev.enabled -}}
     {{- fail (printf "storage.%s has no effect with dev.enabled. The single pod has one volume: set dev.size and dev.storageClass." $key) -}}
   {{- else if not $isUsed -}}
-    {{- fail (printf "storage.%s is %s, but has no effect, because each entry of storage.groups has its own %s. Change it there. If the only entry is that of an earlier chart's defaults, which --reuse-values keeps, add --set storage.groups=null." $key $value $key) -}}
+    {{- fail (printf "storage.%s is %s, but has no effect, because each entry of storage.groups has its own %s. Change it there." $key $value $key) -}}
   {{- end -}}
 {{- end -}}
 {{- end }}
@@ -137,7 +137,7 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
 {{- end -}}
 {{- $determined := (include "cairn.backup" $backup | fromYaml).settings -}}
 {{- range $key, $_ := dig "settings" "backup" dict $workload -}}
-  {{- if or (eq $key "url") (hasKey $determined $key) -}}
+  {{- if hasKey $determined $key -}}
     {{- fail (printf "The values under backup replace settings.backup.%s of %s: remove that setting." $key $workload.name) -}}
   {{- end -}}
 {{- end -}}
@@ -159,7 +159,7 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
 {{- end }}
 
 {{- define "cairn.checkEvents" -}}
-{{- $targets := (.Values.events).targets | default dict -}}
+{{- $targets := .Values.events.targets | default dict -}}
 {{- $needed := dict "kafka" "topic" "mqtt" "topic" "nats" "subject" "amqp" "routingKey" "redis" "stream"
   "postgresql" "table username" "sqs" "accessKey secretKeyEntry" -}}
 {{- range $name, $target := $targets -}}
@@ -170,13 +170,13 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
     {{- if not (hasKey $target .) }}{{ fail (printf "The type %s needs events.targets.%s.%s." $target.type $name .) }}{{ end -}}
   {{- end -}}
 {{- end -}}
-{{- with (.Values.audit).target -}}
+{{- with .Values.audit.target -}}
   {{- if not (hasKey $targets .) }}{{ fail "audit.target must be a name in events.targets." }}{{ end -}}
 {{- end -}}
 {{- end }}
 
 {{- define "cairn.checkIdentity" -}}
-{{- if and (.Values.podIdentity).enabled (.Values.oidc).kubernetes -}}
+{{- if and .Values.podIdentity.enabled (.Values.oidc).kubernetes -}}
   {{- fail "podIdentity adds the provider kubernetes: give the entry of oidc another name." -}}
 {{- end -}}
 {{- range $name, $_ := .Values.oidc -}}
@@ -214,7 +214,7 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
 {{- if and .Values.s3.proxyProtocol (not .Values.s3.trustedProxies) -}}
   {{- fail "s3.proxyProtocol needs the addresses of the proxies in s3.trustedProxies." -}}
 {{- end -}}
-{{- range $path, $_ := dict "service" .Values.service "website.service" ((.Values.website).service | default dict) -}}
+{{- range $path, $_ := dict "service" .Values.service "website.service" .Values.website.service -}}
   {{- if and (eq .type "ClusterIP") (or .nodePort .externalTrafficPolicy) -}}
     {{- fail (printf "nodePort and externalTrafficPolicy need %s.type NodePort or LoadBalancer." $path) -}}
   {{- end -}}
@@ -225,13 +225,13 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
 {{- end }}
 
 {{- define "cairn.checkWebsite" -}}
-{{- $website := .Values.website | default dict -}}
+{{- $website := .Values.website -}}
 {{- $taken := list -}}
 {{- range list .Values.ingress.s3 .Values.ingress.console .Values.httpRoute.s3 .Values.httpRoute.console -}}
   {{- if .enabled }}{{ $taken = concat $taken .hosts }}{{ end -}}
 {{- end -}}
 {{- range $kind := list "ingress" "httpRoute" -}}
-  {{- $route := (get $.Values $kind).website | default dict -}}
+  {{- $route := (get $.Values $kind).website -}}
   {{- if $route.enabled -}}
     {{- if not $website.enabled }}{{ fail (printf "%s.website needs website.enabled." $kind) }}{{ end -}}
     {{- if $website.redirectToHttps -}}

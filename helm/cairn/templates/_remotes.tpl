@@ -7,12 +7,10 @@ url       URL of the server or a list of them, if the NetworkPolicy must open th
 secret    Secret with the credentials, if there are any
 volume    name of that Secret's volume, which is mounted under /etc/cairn
 settings  settings of the section
-
-After `helm upgrade --reuse-values` from a chart without these values, they have no defaults.
 */}}
 {{- define "cairn.remotes" -}}
 {{- $values := (first .).Values -}}
-{{- if and (include "cairn.writesObjects" .) ($values.vault).address }}
+{{- if and (include "cairn.writesObjects" .) $values.vault.address }}
 {{- with $values.vault }}
 vault:
   url: {{ quote .address }}
@@ -20,8 +18,8 @@ vault:
   volume: vault
   settings:
     address: {{ quote .address }}
-    mount: {{ .mount | default "transit" | quote }}
-    token_file: /etc/cairn/vault/{{ .tokenEntry | default "token" }}
+    mount: {{ quote .mount }}
+    token_file: /etc/cairn/vault/{{ .tokenEntry }}
     {{- with .namespace }}
     namespace: {{ quote . }}
     {{- end }}
@@ -32,7 +30,7 @@ vault:
 {{- end }}
 {{- if has (last .) (list "gateway" "dev") }}
 {{ include "cairn.identityProviders" (first .) }}
-{{- range $name, $_ := ($values.replication).remotes }}
+{{- range $name, $_ := $values.replication.remotes }}
 replication_remotes_{{ replace "-" "_" $name }}:
   {{- include "cairn.s3Server" (list (print "remote-" $name) .) | nindent 2 }}
 {{- end }}
@@ -51,8 +49,8 @@ backup:
 {{- end }}
 {{- end }}
 {{- $role := last . }}
-{{- range $name, $_ := ($values.events).targets }}
-{{- if or (has $role (list "gateway" "dev")) (and (eq $role "meta") (eq $name (($values.audit).target | default ""))) }}
+{{- range $name, $_ := $values.events.targets }}
+{{- if or (has $role (list "gateway" "dev")) (and (eq $role "meta") (eq $name ($values.audit.target | default ""))) }}
 events_targets_{{ replace "-" "_" $name }}:
   {{- include "cairn.target" (list (print "target-" $name) .) | nindent 2 }}
 {{- end }}
@@ -99,7 +97,6 @@ settings:
 
 {{/* The backup among cairn.remotes. The argument is its values. */}}
 {{- define "cairn.backup" -}}
-{{- /* Not `backup`, which values with settings.backup.url may have among their extraVolumes. */ -}}
 {{- $remote := include "cairn.s3Server" (list "backup-keys" .) | fromYaml -}}
 {{- $settings := $remote.settings | default dict -}}
 {{- range $key, $value := pick . "destination" "fullInterval" "retention" "keep" "verifyPeriod" "restorePoint" -}}
@@ -164,7 +161,7 @@ alerts_webhooks_{{ replace "-" "_" $name }}:
 oidc_kubernetes:
   settings:
     issuer: {{ include "cairn.podIssuer" . | quote }}
-    audiences: {{ (.Values.podIdentity).audiences | default (list "sts.amazonaws.com") | join "," | quote }}
+    audiences: {{ join "," .Values.podIdentity.audiences | quote }}
     address: https://kubernetes.default.svc
     ca_file: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt
     token_file: /var/run/secrets/kubernetes.io/serviceaccount/token
@@ -190,7 +187,7 @@ oidc_{{ replace "-" "_" $name }}:
     {{- end }}
     {{- end }}
 {{- end }}
-{{- if (.Values.ldap).url }}
+{{- if .Values.ldap.url }}
 {{- with .Values.ldap }}
 ldap:
   url: {{ quote .url }}
@@ -201,7 +198,7 @@ ldap:
     user_base: {{ quote .userBase }}
     {{- if .bindDn }}
     bind_dn: {{ quote .bindDn }}
-    bind_password_file: /etc/cairn/ldap/{{ .passwordEntry | default "password" }}
+    bind_password_file: /etc/cairn/ldap/{{ .passwordEntry }}
     {{- end }}
     {{- with .caEntry }}
     ca_file: /etc/cairn/ldap/{{ . }}

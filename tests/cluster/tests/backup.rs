@@ -67,40 +67,32 @@ fn requested_backup_ends_on_the_next_leader_after_a_kill() {
 }
 
 #[test]
-fn backup_of_the_metadata_becomes_one_of_everything_node_by_node() {
-    let scratch = Scratch::new("backup-rename");
+fn destination_is_set_node_by_node_and_an_empty_place_needs_acceptance() {
+    let scratch = Scratch::new("backup-node-by-node");
     let place = scratch.path().join("place");
     fs::create_dir(&place).unwrap();
-    let url = format!("--set=backup.url={}", place.display());
-    let cluster = start(
-        "backup-rename",
-        &["--meta=3", &url, "--set=meta.inline_percent=0"],
-    );
+    let cluster = start("backup-node-by-node", &["--meta=3"]);
     let of_metadata = json(&cluster, &["backup", "now", "--wait"], 0);
     assert_eq!(of_metadata["not_covered"][0]["kind"], "objects");
-    let status = || cluster.admin_stdout(&["status"]);
-    let warns = || status().contains("lacks new small objects");
-    assert!(wait::until(TIMEOUT, warns), "{}", status());
-    assert!(status().contains("also new small ones: rename backup.url to backup.destination"));
     assert_refused(&cluster.admin(&["backup", "list"]), "backup.destination");
 
-    let rename = |name: &str| {
+    let set_destination = |name: &str| {
         let path = cluster.description().process(name).config.clone();
         let settings = fs::read_to_string(&path).unwrap();
-        fs::write(path, settings.replace("\nurl = ", "\ndestination = ")).unwrap();
+        let section = format!("\n[backup]\ndestination = '{}'\n", place.display());
+        fs::write(path, settings + &section).unwrap();
         cluster.control("stop", &[name]);
         cluster.control("start", &[name]);
     };
-    rename("meta-1");
+    set_destination("meta-1");
     cluster.wait_for_status("the settings differ", |status| {
         status.reports("have not agreed on [backup]") && status.reports("not set on meta-2")
     });
-    rename("meta-2");
-    rename("meta-3");
+    set_destination("meta-2");
+    set_destination("meta-3");
     cluster.wait_for_status("all is well", |status| status.problems.is_empty());
     let of_everything = json(&cluster, &["backup", "now", "--wait"], 0);
     assert_eq!(of_everything["is_of_everything"], true);
-    assert!(!warns());
     let status = json(&cluster, &["status"], 0);
     assert_eq!(status["full_backup"]["location"], place.to_str().unwrap());
     assert_eq!(status["backup"]["location"], "the storage disks");

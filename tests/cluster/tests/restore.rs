@@ -8,8 +8,7 @@ use std::process::{Command, Output};
 use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
 use cairn_dev_tests::body::Pattern;
-use cairn_dev_tests::scratch::Scratch;
-use cairn_dev_tests::server::{self, Options, Server, binary};
+use cairn_dev_tests::server::binary;
 use cairn_dev_tests::wait;
 use serde_json::Value;
 use tokio::runtime::Runtime;
@@ -19,17 +18,15 @@ use crate::identities::{self, user_and_session};
 
 const METAS: [&str; 3] = ["meta-1", "meta-2", "meta-3"];
 
+const START_STORAGE: [&str; 4] = ["start", "storage-1", "storage-2", "storage-3"];
+
 /// Lengths of an inline object and of one with shards.
 const LENS: [u64; 2] = [2 * KIB, 100 * KIB];
 
 #[test]
-fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
+fn lost_majority_is_restored_from_the_disks_and_then_from_one_replica() {
     let runtime = runtime();
-    let scratch = Scratch::new("backup-directory");
-    let place = scratch.path().join("place");
-    let away = scratch.path().join("away");
-    fs::create_dir(&place).unwrap();
-    let cluster = start("restore", &[format!("backup.url={}", place.display())]);
+    let cluster = start("restore");
     let mut kept = write(&runtime, &cluster, "in-snapshot");
     let callers = |name| user_and_session(&cluster.roots()[0], name);
     let mut kept_callers = callers("in-snapshot").to_vec();
@@ -39,49 +36,36 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
     cluster.admin_stdout(&["key", "rotate", "default"]);
     kept.extend(write(&runtime, &cluster, "in-log"));
     kept_callers.extend(callers("in-log"));
-    let verified = json(&cluster, &["backup", "verify", "--wait"], 0);
+    let verified = verify_backup(&cluster);
     assert_ne!(verified["node"], writer, "{verified}");
     assert_refused(
-        &restore(&cluster, "meta-1", &["--from-backup"]),
+        &restore(&cluster, "meta-1", &["--from-disks"]),
         "runs as a metadata node",
     );
 
-    fs::rename(&place, &away).unwrap();
-    wait_for_finding(&cluster, "create or mount it");
-    let lost = write(&runtime, &cluster, "too-late");
-    let lost_callers = callers("too-late");
-    cluster.run(&["down"]);
-    fs::rename(&away, &place).unwrap();
-    let old = METAS.map(|name| take_directory(&cluster, name, "old"));
-    assert_several_clusters_need_a_choice(&cluster, &place);
-    let planned = restore(&cluster, "meta-2", &["--from-backup", "--dry-run"]);
+    let old = lose_metadata_nodes(&cluster);
+    let planned = restore(&cluster, "meta-2", &["--from-disks", "--dry-run"]);
     assert!(planned.status.success(), "{planned:?}");
     assert_eq!(
         fs::read_dir(directory(&cluster, "meta-2")).unwrap().count(),
         0
     );
-    let restored = restore(&cluster, "meta-2", &["--from-backup"]);
+    let restored = restore(&cluster, "meta-2", &["--from-disks"]);
     assert!(restored.status.success(), "{restored:?}");
     come_up(&cluster);
     assert_readable(&runtime, &cluster, &kept);
-    let missing = runtime.block_on(first_client(&cluster).get(&lost[0], "0"));
-    assert_eq!(missing.unwrap().status, 404);
     assert_eq!(json(&cluster, &["collector", "status"], 0)["is_on"], false);
-    assert_refused(&cluster.admin(&["backup", "now"]), "cairn recover --real");
     json(&cluster, &["promote"], 0);
     let census = json(&cluster, &["census"], 0);
     assert_eq!(census["under_replicated_versions"], 0, "{census}");
-    kept.extend(write(&runtime, &cluster, "too-late"));
-    kept_callers.extend(callers("too-late"));
-    assert_eq!(lost_callers.each_ref().map(identities::status), [403, 400]);
-    json(&cluster, &["backup", "verify", "--wait"], 0);
+    kept.extend(write(&runtime, &cluster, "restored"));
+    kept_callers.extend(callers("restored"));
+    verify_backup(&cluster);
 
     assert_old_majority_is_kept_out(&cluster, &old);
 
     restore_from_the_only_replica(&cluster);
     kept.extend(write(&runtime, &cluster, "at-last"));
-    let status = json(&cluster, &["status"], 2)["problems"].to_string();
-    assert!(status.contains("holds back the backup to"), "{status}");
     let statuses: Vec<_> = kept_callers.iter().map(identities::status).collect();
     assert_eq!(statuses, [200; 6]);
     assert_readable(&runtime, &cluster, &kept);
@@ -98,7 +82,6 @@ fn restore_from_the_only_replica(cluster: &Cluster) {
     for name in ["meta-1", "meta-3"] {
         take_directory(cluster, name, "refused");
     }
-    assert_first_history_can_be_chosen(cluster);
     let restored = restore(cluster, "meta-2", &["--from-replica"]);
     assert!(restored.status.success(), "{restored:?}");
     assert!(
@@ -112,14 +95,13 @@ fn restore_from_the_only_replica(cluster: &Cluster) {
 #[test]
 fn disks_alone_restore_all_metadata_after_an_election_a_drain_and_the_loss_of_a_node() {
     let runtime = runtime();
-    let cluster = start("restore-disks", &[]);
+    let cluster = start("restore-disks");
     let mut kept = write(&runtime, &cluster, "in-snapshot");
     let first = json(&cluster, &["backup", "now", "--wait"], 0);
     cluster.admin_stdout(&["metadata-group", "transfer-leader", "0"]);
     kept.extend(write(&runtime, &cluster, "in-log"));
     let callers = user_and_session(&cluster.roots()[0], "in-log");
-    let second = json(&cluster, &["backup", "verify", "--wait"], 2);
-    assert!(second["request_error"].is_null(), "{second}");
+    let second = verify_backup(&cluster);
     assert_eq!(second["snapshot_ms"], first["snapshot_ms"]);
     cluster.run(&["add", "storage"]);
     cluster.run(&["remove", "storage-1"]);
@@ -152,22 +134,15 @@ fn disks_alone_restore_all_metadata_after_an_election_a_drain_and_the_loss_of_a_
 }
 
 #[test]
-fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_restore() {
+fn objects_that_were_converted_after_the_last_backup_survive_a_restore() {
     let runtime = runtime();
-    let scratch = Scratch::new("backup-away");
-    let place = scratch.path().join("place");
-    let away = scratch.path().join("away");
-    fs::create_dir(&place).unwrap();
-    let url = format!("--set=backup.url={}", place.display());
     let arguments = [
         "--meta=1",
         "--storage=3",
         "--gateways=1",
         "--profile=1+0",
-        &url,
         "--set=meta.data_groups=2",
-        "--set=backup.interval=200ms",
-        "--set=backup.max_held_bytes=1",
+        "--set=backup.interval=1h",
         "--set=storage.read_grace_ms=0",
         "--set=workers.reclaim_interval_ms=100",
     ];
@@ -175,52 +150,25 @@ fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_re
     let kept = write(&runtime, &cluster, "kept");
     cluster.run(&["down"]);
     cluster.run(&["up", "--set=pool.profile=1+1"]);
-    let await_output = |command: &str, text: &str| {
-        let output = || String::from_utf8(cluster.admin(&[command]).stdout).unwrap();
-        assert!(
-            wait::until(TIMEOUT, || output().contains(text)),
-            "{}",
-            output()
-        );
-    };
-    await_output("placement-group", "1+1");
+    let has_new_pool = || cluster.admin_stdout(&["placement-groups"]).contains("1+1");
+    assert!(wait::until(TIMEOUT, has_new_pool));
     json(&cluster, &["backup", "now", "--wait"], 0);
-    fs::rename(&place, &away).unwrap();
 
-    json(&cluster, &["convert", &kept[0], "--wait"], 0);
-    json(&cluster, &["convert", &kept[1]], 0);
-    await_output("status", "conversions and transitions are waiting");
-    json(&cluster, &["node", "drain", "storage-1"], 0);
-    await_output("status", "a move cannot finish until the backup");
-    let held = json(&cluster, &["backup"], 2)["held_bytes"]
-        .as_u64()
-        .unwrap();
-    assert_eq!(held / LENS[1], 1, "only the first bucket is converted");
-    assert_refused(
-        &cluster.admin(&["node", "remove", "storage-1"]),
-        "use the disks",
-    );
+    json(&cluster, &["convert", "--all", "--wait"], 0);
+    let held = json(&cluster, &["backup"], 0)["held_bytes"].as_u64();
+    assert_eq!(held.unwrap() / LENS[1], 2, "both old copies are kept");
 
+    // An orderly stop would complete the backup.
+    cluster.kill(&["meta-1"]);
     cluster.run(&["down"]);
-    fs::rename(&away, &place).unwrap();
     take_directory(&cluster, "meta-1", "old");
-    let restored = restore(&cluster, "meta-1", &["--from-backup"]);
+    cluster.run(&START_STORAGE);
+    let restored = restore(&cluster, "meta-1", &["--from-disks"]);
     assert!(restored.status.success(), "{restored:?}");
     cluster.run(&["up"]);
     assert_readable(&runtime, &cluster, &kept);
 
-    let drain = json(&cluster, &["node", "drain", "storage-1"], 0);
-    assert!(drain["warnings"].to_string().contains("--real"), "{drain}");
-    await_output("status", "`cairn recover --real`, and keep the old disks");
-    assert_refused(
-        &cluster.admin(&["metadata-group", "add", "--total=3"]),
-        "cairn recover --real",
-    );
-
-    assert_eq!(json(&cluster, &["collector", "on"], 0)["is_quiet"], true);
-    json(&cluster, &["promote"], 0);
     json(&cluster, &["convert", "--all", "--wait"], 0);
-    json(&cluster, &["node", "drain", "storage-1", "--wait"], 0);
     assert_eq!(
         json(&cluster, &["backup", "now", "--wait"], 0)["held_bytes"],
         0
@@ -232,11 +180,7 @@ fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_re
 #[test]
 fn groups_that_were_added_while_a_node_was_down_get_the_new_buckets_and_are_restored() {
     let runtime = runtime();
-    let place = Scratch::new("added-groups");
-    let cluster = start(
-        "add-groups",
-        &[format!("backup.url={}", place.path().display())],
-    );
+    let cluster = start("add-groups");
     let mut kept = write(&runtime, &cluster, "before");
     json(&cluster, &["backup", "now", "--wait"], 0);
     for (total, reason) in [
@@ -275,13 +219,10 @@ fn groups_that_were_added_while_a_node_was_down_get_the_new_buckets_and_are_rest
         .iter()
         .zip(before)
         .all(|(now, before)| *now >= before + 9)));
-    json(&cluster, &["backup", "verify", "--wait"], 0);
+    verify_backup(&cluster);
 
-    cluster.run(&["down"]);
-    for name in METAS {
-        take_directory(&cluster, name, "old");
-    }
-    let restored = restore(&cluster, "meta-2", &["--from-backup"]);
+    lose_metadata_nodes(&cluster);
+    let restored = restore(&cluster, "meta-2", &["--from-disks"]);
     assert!(restored.status.success(), "{restored:?}");
     come_up(&cluster);
     assert_eq!(cluster.status().groups.len(), 5);
@@ -290,113 +231,10 @@ fn groups_that_were_added_while_a_node_was_down_get_the_new_buckets_and_are_rest
 }
 
 #[test]
-fn status_warns_until_the_first_backup_exists() {
-    let scratch = Scratch::new("first-backup");
-    let place = scratch.path().join("place");
-    let url = format!("--set=backup.url={}", place.display());
-    let arguments = [
-        "--meta=1",
-        "--storage=1",
-        "--gateways=1",
-        "--profile=1+0",
-        &url,
-    ];
-    let cluster = start_cluster("first-backup", &arguments);
-    let warns = || {
-        let status = cluster.admin(&["status", "--json"]).stdout;
-        String::from_utf8_lossy(&status).contains("backup-missing")
-    };
-    assert!(wait::until(TIMEOUT, warns));
-    fs::create_dir(&place).unwrap();
-    cluster.admin(&["backup", "now", "--wait"]);
-    assert!(wait::until(TIMEOUT, || !warns()));
-    cluster.finish(&[]);
-}
-
-#[test]
-fn backup_in_a_bucket_outlasts_an_outage_longer_than_the_log() {
+fn flipped_bit_in_a_table_is_found_by_the_scrub() {
     let runtime = runtime();
-    let scratch = Scratch::new("backup-bucket");
-    let issued = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    let file = |name: &str, content: &str| {
-        let path = scratch.path().join(name);
-        fs::write(&path, content).unwrap();
-        path.display().to_string()
-    };
-    let certificate = file("tls.crt", &issued.cert.pem());
-    let key = file("tls.key", &issued.signing_key.serialize_pem());
-    let options = Options::new(&scratch, scratch.disks(1))
-        .env("CAIRN_S3_TLS_CERTIFICATE_FILE", &certificate)
-        .env("CAIRN_S3_TLS_KEY_FILE", &key)
-        .env("CAIRN_DEV_DEFAULT_BUCKETS", "backups");
-    let target = Server::start(&options);
-    let settings = [
-        "backup.url=s3://backups/of/cairn".to_owned(),
-        format!("backup.endpoint=https://{}", options.s3),
-        format!("backup.ca_file={certificate}"),
-        format!("backup.access_key={}", server::ACCESS_KEY),
-        format!(
-            "backup.secret_key_file={}",
-            file("secret", server::SECRET_KEY)
-        ),
-        "backup.retention=0".to_owned(),
-        "meta.log_bytes=1".to_owned(),
-    ];
-    let cluster = start("restore-bucket", &settings);
-    let mut kept = write(&runtime, &cluster, "before");
-    let first = json(&cluster, &["backup", "now", "--wait"], 0);
-
-    target.kill();
-    wait_for_finding(&cluster, "s3://backups/of/cairn");
-    kept.extend(write(&runtime, &cluster, "meanwhile"));
-    let client = first_client(&cluster);
-    for _ in 0..200 {
-        let filler = client.put(&kept[0], "filler", vec![7; 16_000].into());
-        assert_eq!(runtime.block_on(filler).unwrap().status, 200);
-    }
-    let _target = Server::start(&options);
-    assert!(wait::until(TIMEOUT, || cluster
-        .admin(&["backup"])
-        .status
-        .success()));
-    let second = json(&cluster, &["backup", "verify", "--wait"], 0);
-    assert_eq!(second["snapshot_ms"], first["snapshot_ms"]);
-
-    cluster.run(&["down"]);
-    for name in METAS {
-        take_directory(&cluster, name, "old");
-    }
-    let restored = restore(
-        &cluster,
-        "meta-1",
-        &["--from-backup", "s3://backups/of/cairn/"],
-    );
-    assert!(restored.status.success(), "{restored:?}");
-    come_up(&cluster);
-    assert_readable(&runtime, &cluster, &kept);
-    cluster.finish(&[]);
-}
-
-#[test]
-fn flipped_bits_are_found_in_a_table_by_the_scrub_and_in_the_backup_by_a_trial_restore() {
-    let runtime = runtime();
-    let scratch = Scratch::new("backup-damage");
-    let cluster = start(
-        "meta-scrub",
-        &[format!("backup.url={}", scratch.path().display())],
-    );
+    let cluster = start("meta-scrub");
     let kept = write(&runtime, &cluster, "scrubbed");
-    json(&cluster, &["backup", "now", "--wait"], 0);
-    let part = files(scratch.path())
-        .into_iter()
-        .rfind(|path| path.ends_with("0001-00000000"));
-    flip_bit(&part.unwrap());
-    let failed = json(&cluster, &["backup", "verify", "--wait"], 2);
-    assert!(
-        failed["request_error"].to_string().contains("checksum"),
-        "{failed}"
-    );
-    json(&cluster, &["backup", "verify", "--wait"], 0);
 
     // A start turns the write-ahead log into table files.
     cluster.control("stop", &["meta-3"]);
@@ -444,61 +282,31 @@ fn flipped_bits_are_found_in_a_table_by_the_scrub_and_in_the_backup_by_a_trial_r
     cluster.finish(&["is damaged"]);
 }
 
-#[test]
-fn old_snapshots_expire_and_a_damaged_log_is_restored_only_with_consent() {
-    let runtime = runtime();
-    let scratch = Scratch::new("backup-loss");
-    let url = format!("backup.url={}", scratch.path().display());
-    let cluster = start("accept-loss", &[url, "backup.retention=0".to_owned()]);
-    let in_folder = |folder: &str| {
-        let mut paths = files(scratch.path());
-        paths.retain(|path| path.parent().unwrap().ends_with(folder));
-        paths
-    };
-    json(&cluster, &["backup", "now", "--wait"], 0);
-    let expiring = in_folder("snapshots");
-    let kept = write(&runtime, &cluster, "kept");
-    json(&cluster, &["backup", "now", "--wait"], 0);
-    assert!(!expiring.is_empty());
-    assert!(wait::until(TIMEOUT, || expiring
-        .iter()
-        .all(|path| !path.exists())));
-
-    let earlier = in_folder("log");
-    let lost = write(&runtime, &cluster, "lost");
-    json(&cluster, &["backup", "verify", "--wait"], 0);
-    cluster.run(&["down"]);
-    for segment in in_folder("log") {
-        if !earlier.contains(&segment) {
-            flip_bit(&segment);
-        }
-    }
-    for name in METAS {
-        take_directory(&cluster, name, "old");
-    }
-    assert_refused(
-        &restore(&cluster, "meta-1", &["--from-backup"]),
-        "--accept-loss",
-    );
-    let restored = restore(&cluster, "meta-1", &["--from-backup", "--accept-loss"]);
-    assert!(restored.status.success(), "{restored:?}");
-    come_up(&cluster);
-    assert_readable(&runtime, &cluster, &kept);
-    let missing = runtime.block_on(first_client(&cluster).get(&lost[0], "0"));
-    assert_eq!(missing.unwrap().status, 404);
-    cluster.finish(&[]);
+fn start(label: &str) -> Cluster {
+    let arguments = [
+        "--storage=3",
+        "--gateways=1",
+        "--profile=2+1",
+        "--set=meta.data_groups=2",
+        "--set=backup.interval=200ms",
+    ];
+    start_cluster(label, &arguments)
 }
 
-fn start(label: &str, settings: &[String]) -> Cluster {
-    let mut arguments = vec!["--storage", "3", "--gateways", "1", "--profile", "2+1"];
-    let common = ["meta.data_groups=2", "backup.interval=200ms"];
-    for setting in common
-        .into_iter()
-        .chain(settings.iter().map(String::as_str))
-    {
-        arguments.extend(["--set", setting]);
-    }
-    start_cluster(label, &arguments)
+/// Makes a trial restore of the backup on the disks. The command exits with 2, because the objects have no backup.
+#[track_caller]
+fn verify_backup(cluster: &Cluster) -> Value {
+    let report = json(cluster, &["backup", "verify", "--wait"], 2);
+    assert!(report["request_error"].is_null(), "{report}");
+    report
+}
+
+/// Empties all metadata nodes, and leaves only the storage nodes running. Returns the paths of the old directories.
+fn lose_metadata_nodes(cluster: &Cluster) -> [PathBuf; 3] {
+    cluster.run(&["down"]);
+    let old = METAS.map(|name| take_directory(cluster, name, "old"));
+    cluster.run(&START_STORAGE);
+    old
 }
 
 /// Starts all processes, and waits until every group has three voters with the same contents.
@@ -556,14 +364,6 @@ pub(crate) fn json(cluster: &Cluster, arguments: &[&str], code: i32) -> Value {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-fn wait_for_finding(cluster: &Cluster, text: &str) {
-    let is_reported = || {
-        let status = String::from_utf8(cluster.admin(&["status", "--json"]).stdout).unwrap();
-        status.contains("backup-failing") && status.contains(text)
-    };
-    assert!(wait::until(TIMEOUT, is_reported), "{text}");
-}
-
 fn restore(cluster: &Cluster, name: &str, arguments: &[&str]) -> Output {
     let mut command = Command::new(binary().unwrap());
     command.args(["admin", "restore-metadata", "--config"]);
@@ -619,30 +419,6 @@ fn assert_old_majority_is_kept_out(cluster: &Cluster, old: &[PathBuf; 3]) {
     }
 }
 
-fn assert_first_history_can_be_chosen(cluster: &Cluster) {
-    let choose = |history| restore(cluster, "meta-1", &["--from-backup", "--dry-run", history]);
-    assert_refused(&choose("--history=1"), "--history 0 ");
-    assert!(choose("--history=0").status.success());
-}
-
-fn assert_several_clusters_need_a_choice(cluster: &Cluster, place: &Path) {
-    let own = fs::read_dir(place).unwrap().next().unwrap().unwrap();
-    let other = place.join("f".repeat(32));
-    std::os::unix::fs::symlink(own.path(), &other).unwrap();
-    assert_refused(
-        &restore(cluster, "meta-1", &["--from-backup"]),
-        "--cluster-id",
-    );
-    let id = own.file_name().into_string().unwrap();
-    let chosen = restore(
-        cluster,
-        "meta-1",
-        &["--from-backup", "--cluster-id", &id, "--dry-run"],
-    );
-    assert!(chosen.status.success(), "{chosen:?}");
-    fs::remove_file(other).unwrap();
-}
-
 fn directory(cluster: &Cluster, name: &str) -> PathBuf {
     cluster.description().process(name).data[0].clone()
 }
@@ -672,10 +448,6 @@ fn files(directory: &Path) -> Vec<PathBuf> {
         .collect();
     all.sort();
     all
-}
-
-fn flip_bit(path: &Path) {
-    flip_bit_at(path, |len| len / 3);
 }
 
 fn flip_bit_at(path: &Path, offset_for_len: fn(usize) -> usize) {

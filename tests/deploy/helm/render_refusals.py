@@ -80,7 +80,7 @@ class Refusals(Case):
             ({"backup": bucket | claim}, "Set either backup.destination"),
             ({"backup": {"destination": "s3://b", "endpoint": "https://s3.invalid"}}, "existingSecret"),
             ({"backup": bucket | {"destination": "/backup"}}, "destination"),
-            ({"backup": claim, "meta": {"settings": {"backup": {"url": "/backup"}}}}, "settings.backup.url"),
+            ({"meta": {"settings": {"backup": {"url": "/backup"}}}}, "url"),
             ({"backup": bucket, "common": {"settings": {"backup": {"access_key": "b"}}}}, "settings.backup.access_key"),
             ({"backup": claim, "dev": {"enabled": True, "inMemory": True}}, "dev.inMemory"),
             ({"backup": claim, "meta": {"resources": {"limits": {"memory": "256Mi"}}}}, "at least 512Mi"),

@@ -224,7 +224,7 @@ class Ways(unittest.TestCase):
             DRY_RUN + "Loss: /meta is readable and newer than the backup\n": "whole 2027-01-02T07:49:30Z",
             DRY_RUN + "Loss: the replica is damaged\n": "damaged 2027-01-02T07:49:30Z",
             DRY_RUN + "Warning: no storage disk has joined this cluster\n": "",
-            "cairn: backup.url is not set\n": "",
+            "cairn: found no backup at the storage disks\n": "",
         }.items():
             self.assertEqual(call("judge_source", text=output), judgment, output)
 

@@ -43,6 +43,7 @@ test_each! {
     stopped_cluster_of_a36d489c_opens_whole_and_accepts_writes: "a36d489c-cluster",
     histories_of_a36d489c_are_restored: "a36d489c-histories",
     locked_histories_of_a36d489c_are_restored: "a36d489c-locked",
+    stopped_cluster_of_a36d489c_is_restored_from_a_backup_of_its_metadata: "a36d489c-metadata",
     data_of_a6c5149_opens_whole_and_accepts_writes: "a6c5149",
     data_of_aff5e2f_opens_whole_and_accepts_writes: "aff5e2f",
 }

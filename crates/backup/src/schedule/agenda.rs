@@ -45,7 +45,7 @@ pub(super) struct AgendaRecord {
     pub(super) pruning_error: Option<String>,
     /// Last shortening of the retention of existing points. It is not in the place, which may be full.
     pub(super) shortening: Option<Shortening>,
-    /// Points that the place should have. An earlier release drops them before it deletes any.
+    /// Points that the place should have.
     pub(super) roll: Roll,
 }
 

@@ -292,8 +292,6 @@ compare_sources() {
     facts[source is_compared]=yes
     from_disks=$(on "${metas[0]}" restore_metadata --from-disks --dry-run </dev/null 2>&1) || true
     sources+=$(judge_source <<<"$from_disks" | sed "s/$/ disks ${metas[0]}/")$'\n'
-    output=$(on "${metas[0]}" restore_metadata --from-backup --dry-run </dev/null 2>&1) || true
-    sources+=$(judge_source <<<"$output" | sed "s/$/ backup ${metas[0]}/")$'\n'
     for machine in $(machines_with has_metadata); do
         output=$(on "$machine" restore_metadata --from-replica --dry-run </dev/null 2>&1) || true
         sources+=$(judge_source <<<"$output" | sed "s/$/ replica $machine/")$'\n'
@@ -347,7 +345,6 @@ propose_metadata() {
     case $source in
     replica) origin="the copy on $target" ;;
     disks) origin='its backup on the disks' ;;
-    backup) origin='its backup at backup.url' ;;
     esac
     loss=$(loss_of_time)
     [ "${facts[source state]}" = whole ] || loss+=$'\n  '"Some changes of $origin cannot be read."

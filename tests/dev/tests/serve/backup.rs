@@ -63,15 +63,13 @@ fn copies_and_renamed_objects_are_restored_and_still_share_their_data() {
 #[test]
 fn earlier_point_in_a_bucket_is_restored_with_its_users() {
     let (_other, target) = one_disk_server("backup-target", &[]);
-    run(&target, "bucket create backups --lock", 0);
+    run(&target, "bucket create backups", 0);
     let (scratch, options) = with_backup(1);
     let secret = scratch.path().join("secret");
     fs::write(&secret, SECRET_KEY).unwrap();
-    // The earlier name of the setting keeps its meaning: it neither locks nor downloads by itself.
     let options = options
-        .env("CAIRN_BACKUP_INTERVAL", "200ms")
-        .env("CAIRN_BACKUP_DESTINATION", "")
-        .env("CAIRN_BACKUP_URL", "s3://backups/office")
+        .env("CAIRN_BACKUP_DESTINATION", "s3://backups/office")
+        .env("CAIRN_BACKUP_VERIFY_PERIOD", "0")
         .env(
             "CAIRN_BACKUP_ENDPOINT",
             &format!("http://{}", target.options().s3),
@@ -83,26 +81,15 @@ fn earlier_point_in_a_bucket_is_restored_with_its_users() {
     let point = run(&server, "backup now --wait", 0)["restorable_ms"].to_string();
     write(&server, "later");
     assert!(run(&server, "backup", 0)["verified_ms"].is_null());
-    let began_ms = run(&server, "backup verify --wait", 0)["restorable_ms"].as_u64();
-    write(&server, "unverified");
-    let report = run(&server, "backup now --wait", 0);
+    let report = run(&server, "backup verify --wait", 0);
     let verified = report["verified_ms"].clone();
-    let newest_ms = report["restorable_ms"].as_u64();
-    assert!(
-        (began_ms..=newest_ms).contains(&verified.as_u64()),
-        "{report}"
-    );
-    assert!(report["locked_until_ms"].is_null(), "{report}");
-    let gauge = |name| server.scrape().count(name, &[]);
-    let newest_seconds = newest_ms.unwrap() / 1000;
-    assert_eq!(
-        gauge("cairn_full_backup_restorable_time_seconds"),
-        newest_seconds
-    );
-    assert!(wait::until(Duration::from_mins(1), || {
-        write(&server, "newer");
-        gauge("cairn_backup_restorable_time_seconds") > newest_seconds
-    }));
+    let newest_seconds = report["restorable_ms"].as_u64().unwrap() / 1000;
+    for gauge in [
+        "cairn_backup_restorable_time_seconds",
+        "cairn_full_backup_restorable_time_seconds",
+    ] {
+        assert_eq!(server.scrape().count(gauge, &[]), newest_seconds, "{gauge}");
+    }
     server.kill();
     let server = Server::start(&options);
     wait_for_status(&server, |status| {

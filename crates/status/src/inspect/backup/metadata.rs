@@ -293,7 +293,7 @@ fn unconfigured(metadata: &MetadataReport) -> Vec<Finding> {
         .map(|node| {
             let name = node.name();
             let message =
-                format!("there is no backup while {name} leads group 0: give it the release, the master key and the [backup] of the others");
+                format!("there is no backup while {name} leads group 0: give it the master key and the [backup] of the others");
             FindingKind::BackupFailing.about(name, message)
         })
         .collect()

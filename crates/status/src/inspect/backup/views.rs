@@ -40,8 +40,8 @@ pub fn check(metadata: &MetadataReport) -> Vec<Finding> {
         let first = first.name();
         let message = match &node.full_backup {
             None => format!(
-                "{name} lacks backup.destination, so no objects are backed up while it leads group 0: give it the release \
-                 and the [backup] of {first}, and restart it"
+                "{name} lacks backup.destination, so no objects are backed up while it leads group 0: give it \
+                 the [backup] of {first}, and restart it"
             ),
             Some(view) if view.location != *place => format!(
                 "backup.destination is {} on {name}, but {place} on {first}: give all metadata nodes the same, and restart \

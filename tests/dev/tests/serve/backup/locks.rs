@@ -72,14 +72,12 @@ fn point_survives_all_that_the_key_of_the_backup_can_do() {
     let secret = scratch.path().join("secret");
     fs::write(&secret, key.field("SecretAccessKey")).unwrap();
     let endpoint = format!("http://{}", target.options().s3);
-    let mut options = options
+    let options = options
         .env("CAIRN_BACKUP_ENDPOINT", &endpoint)
         .env("CAIRN_BACKUP_ACCESS_KEY", &key.field("AccessKeyId"))
         .env("CAIRN_BACKUP_SECRET_KEY_FILE", secret.to_str().unwrap())
-        .env("CAIRN_BACKUP_RETENTION", "30d");
-    let is_place = |name: &str| name.ends_with("BACKUP_URL") || name.ends_with("_DESTINATION");
-    options.environment.retain(|(name, _)| !is_place(name));
-    let options = options.env("CAIRN_BACKUP_DESTINATION", "s3://backups/cairn");
+        .env("CAIRN_BACKUP_RETENTION", "30d")
+        .env("CAIRN_BACKUP_DESTINATION", "s3://backups/cairn");
     let server = start_with_objects(&options);
     let report = run(&server, "backup verify --wait", 0);
     let point = report["restorable_ms"].as_u64().unwrap();
