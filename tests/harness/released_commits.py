@@ -1,4 +1,4 @@
-"""Releases with which tests compare the present build, and their files in the history of this repository."""
+"""The release with which tests compare the present build, and its files in the history of this repository."""
 
 import subprocess
 import sys
@@ -15,11 +15,7 @@ class Release:
     metadata_format: int
 
 
-# The oldest release from which a cluster can be upgraded.
-FIRST = Release("7e8c088", metadata_format=1)
-PREVIOUS = Release("402f1a90", metadata_format=10)
 LATEST = Release("a36d489c", metadata_format=11)
-LAST_TWO = (PREVIOUS, LATEST)
 
 
 def extract(commit: str, directory: Path, *paths: str) -> None:

@@ -29,7 +29,6 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from paths import BINARY, CACHE, REPOSITORY
-from released_commits import LATEST
 from waiting import WaitFailed, wait_until
 
 HOME = CACHE / "suites"
@@ -107,7 +106,7 @@ SHORT_FORMS = {
     "advisories": None,
     "monitoring": None,
     "manual": None,
-    "released": f"make upgrade-test ARGS='s3 --release={LATEST.commit}'",
+    "released": "make upgrade-test ARGS=s3",
     "simulation": "make sim SEEDS=40",
     "clumsy": "make clumsy SEEDS=20 ARGS=--keep-going",
     "import": f"make import-test ARGS='{SHORT_IMPORTS} --versions=5000 --steps=200'",

@@ -8,7 +8,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from paths import REPOSITORY
-from released_commits import LATEST
 
 sys.path.append(str(REPOSITORY / "tests/released/upgrade"))
 
@@ -20,7 +19,7 @@ PAGE = "```sh\ncairn admin status\n```\n\n```text\nhealthy\n```\n"
 
 
 def entry(old: str, *tests: str) -> Difference:
-    return Difference([LATEST.commit], "page.md", list(tests), "wrong", "reason", old, "new")
+    return Difference("page.md", list(tests), "wrong", "reason", old, "new")
 
 
 class StandIns:
@@ -68,9 +67,10 @@ class Differences(unittest.TestCase):
     def test_list_is_valid_and_malformed_entries_are_refused(self) -> None:
         differences.load()
         path = self.directory / "list.toml"
-        valid = f'releases = ["{LATEST.commit}"]\nfile = "a.md"\nkind = "wrong"\nreason = "why"\nold = "a"\nnew = "b"'
+        valid = 'file = "a.md"\nkind = "wrong"\nreason = "why"\nold = "a"\nnew = "b"'
         for text, wrong_text, error in (
-            (LATEST.commit, "0000000", "must name releases"),
+            ("wrong", "break", "must quote its step"),
+            ('"wrong"', '"break"\nstep = "words of no step"', "must quote its step"),
             ("wrong", "changed", "one of the kinds"),
             ("why", "", "a reason"),
             ("new", "nwe", "entry 1"),
@@ -78,3 +78,5 @@ class Differences(unittest.TestCase):
             path.write_text(f"[[difference]]\n{valid.replace(text, wrong_text)}")
             with self.assertRaisesRegex(ListError, error):
                 differences.load(path)
+        path.write_text(f"[[difference]]\n{valid.replace('wrong', 'break')}\nstep = 'cairn admin'")
+        self.assertEqual(len(differences.load(path)), 1)

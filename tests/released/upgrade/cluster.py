@@ -136,10 +136,7 @@ class Cluster:
                 self.run_ca("issue", "--role", process.role, "--node", process.name)
             command, environment = [process.binary, process.role], self.environment(process)
             if process.binary != BINARY:
-                # Earlier releases require a configuration file.
-                (self.directory / "empty.toml").touch()
-                command += ["--config", self.directory / "empty.toml"]
-                # Some of their crates are built without optimization, which makes their stack frames large.
+                # Some crates of the previous release are built without optimization, which makes their stack frames large.
                 environment["RUST_MIN_STACK"] = str(32 * 1024 * 1024)
             with self.log(process.name).open("ab") as log:
                 process.child = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
@@ -173,9 +170,8 @@ class Cluster:
         assert result.returncode == 0, f"{process.name}: {result.stderr}"
 
     def stop(self, process: Process) -> None:
-        """Stops a process gracefully, with a preparation if its release has one."""
-        if process.binary == BINARY:
-            self.prepare_stop(process)
+        """Stops a process gracefully."""
+        self.prepare_stop(process)
         self.terminate(process)
 
     def terminate(self, process: Process) -> None:

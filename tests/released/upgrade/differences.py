@@ -6,10 +6,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
-import released_commits
+from paths import REPOSITORY
 
 LIST = Path(__file__).with_name("differences.toml")
-KINDS = ("wrong", "unsafe", "reworded")
+CHANGELOG = REPOSITORY / "docs/CHANGELOG.md"
+KINDS = ("wrong", "unsafe", "reworded", "break")
 
 
 class ListError(Exception):
@@ -20,13 +21,13 @@ class ListError(Exception):
 class Difference:
     """Entry of the list. The head of the list describes the fields."""
 
-    releases: list[str]
     file: str
     tests: list[str]
     kind: str
     reason: str
     old: str
     new: str
+    step: str = ""
 
     def __str__(self) -> str:
         return f"the entry for `{' '.join(self.old.split())}` in {self.file}"
@@ -54,19 +55,19 @@ class OldTests(Protocol):
 
 
 def load(path: Path = LIST) -> list[Difference]:
-    tested = [release.commit for release in released_commits.LAST_TWO]
+    changelog = " ".join(CHANGELOG.read_text().split())
     differences = []
     for number, entry in enumerate(tomllib.loads(path.read_text()).get("difference", []), start=1):
         try:
             difference = Difference(**{"tests": [entry.get("file")]} | entry)
         except TypeError as error:
             raise ListError(f"entry {number}: {error}") from error
-        if not difference.releases or not set(difference.releases) <= set(tested):
-            raise ListError(f"{difference} must name releases among {', '.join(tested)}")
         if difference.kind not in KINDS:
             raise ListError(f"{difference} must have one of the kinds {', '.join(KINDS)}")
         if not difference.tests or not difference.reason.strip():
             raise ListError(f"{difference} needs a test and a reason")
+        if (difference.kind == "break" and not difference.step) or difference.step not in changelog:
+            raise ListError(f"{difference} must quote its step in {CHANGELOG.name}")
         differences.append(difference)
     return differences
 

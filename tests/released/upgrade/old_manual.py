@@ -1,4 +1,4 @@
-"""Examples in the manual of an earlier release. That release's `make manual-test` runs them with the present build."""
+"""Examples in the manual of the previous release. That release's `make manual-test` runs them with the present build."""
 
 import os
 import subprocess
@@ -24,7 +24,7 @@ class OldManual:
         self.jobs = jobs
 
     def names(self) -> list[str]:
-        # The runners of all releases list their pages in the error for an unknown page.
+        # The runner lists its pages in the error for an unknown page.
         output = self.call_runner("no such page", []).stdout
         return output.partition("the pages are ")[2].replace(",", " ").split()
 

@@ -1,4 +1,4 @@
-"""Compiles programs of earlier releases like the quick build, with the dependencies that it has already compiled."""
+"""Compiles programs of the previous release like the quick build, with the dependencies that it has already compiled."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""S3 tests of an earlier release, which start the present build as their server."""
+"""S3 tests of the previous release, which start the present build as their server."""
 
 import hashlib
 import os

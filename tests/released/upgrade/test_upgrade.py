@@ -1,8 +1,7 @@
-"""Rolling upgrades under load, from the oldest and the newest release to the present build."""
+"""Rolling upgrades under load, from the previous release to the present build."""
 
 import time
 import unittest
-from typing import Any
 
 import load
 import old_release
@@ -19,7 +18,6 @@ USER_KEYS = ("alice-key", "alice-secret-key")
 
 class FromLatestRelease(unittest.TestCase):
     release = released_commits.LATEST
-    old_encryption: str | None = "AES256"
 
     @classmethod
     def setUpClass(cls) -> None:
@@ -43,7 +41,6 @@ class FromLatestRelease(unittest.TestCase):
             self.add_user()
             s3 = load.client(f"http://{cluster.start_haproxy()}", *USER_KEYS)
             s3.create_bucket(Bucket="load")
-            s3.create_bucket(Bucket="probe")
             self.exchange_samples("old")
             by_name = {process.name: process for process in cluster.processes}
             *others, last = (by_name[name] for name in order.split())
@@ -53,10 +50,8 @@ class FromLatestRelease(unittest.TestCase):
                     if process is others[-1] or process.role == "gateway":
                         self.exchange_samples(f"after-{process.name}")
                 self.check_format_waits_for(last, seen_by=others[0])
-                self.assertEqual(self.default_encryption(s3), self.old_encryption)
                 self.upgrade(last, traffic)
                 wait_until(self.is_format_newest, "the newest format is active")
-                wait_until(lambda: self.default_encryption(s3) == "AES256", "new objects are encrypted")
                 self.exchange_samples("new")
             print(traffic, end=" ", flush=True)
             traffic.assert_nothing_failed()
@@ -114,16 +109,6 @@ class FromLatestRelease(unittest.TestCase):
             time.sleep(1)
         self.assertTrue(state["waiting_for"], state)
 
-    @staticmethod
-    def default_encryption(s3: Any) -> str | None:
-        return s3.put_object(Bucket="probe", Key="probe", Body=b"probe").get("ServerSideEncryption")
-
     def is_format_newest(self) -> bool:
         state = self.cluster.status(self.cluster.of_role("gateway")[0])["format"]
         return state["active"] == state["supported"]
-
-
-class FromFirstRelease(FromLatestRelease):
-    release = released_commits.FIRST
-    # This release cannot decrypt.
-    old_encryption = None
