@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, bail, ensure};
 use cairn_cli::arguments::SetupArguments;
 use cairn_config::Config;
-use cairn_config::installed::{CONFIG_FILE, KEYS_FILE, VARIABLES_FILE};
+use cairn_config::installed::{CONFIG_FILE, KEYS_FILE};
 use cairn_startup::system::paths::canonical;
 use cairn_types::mode::Mode;
 
@@ -83,9 +83,6 @@ impl SetupPlan {
             settings.add_key_paths()?;
         }
         let mut files = unit.files(&new_directories)?;
-        if is_new && !Path::new(VARIABLES_FILE).exists() {
-            files.push((VARIABLES_FILE.into(), "SERVER_COMMAND=serve\n".to_owned()));
-        }
         let is_replaced = change == Change::NewStore && !known.is_empty();
         if change == Change::NewStore {
             settings.set("serve", "directories", &named)?;
@@ -130,7 +127,7 @@ fn is_unused_store_of_package(
     admin: Option<&LocalAdmin>,
 ) -> Result<bool> {
     let directory = canonical(Path::new(PACKAGE_DIRECTORY));
-    // Installations that began with `cairn dev` have no key file, and keep their settings.
+    // A store without a key file has its master key on its disks, and keeps its settings.
     let is_of_package = matches!(known, [only] if only.path == directory)
         && !settings.are_set_up()
         && settings.effective.is_set("cluster.master_key_file");
