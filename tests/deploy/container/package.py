@@ -28,6 +28,7 @@ class TarArchive(unittest.TestCase):
         manual = [f"doc/cairn/manual/{page}" for page in ("README.md", "start/install.md", "reference/settings.md")]
         manual += [f"doc/cairn/html/{name}" for name in ("index.html", "start/install.html", "THIRD-PARTY-NOTICES")]
         files = [f"cairn/{name}" for name in ("alerts.yaml", "dashboard.json", "load-balancers/haproxy.cfg")]
+        self.assertGreaterEqual(int((prefix / "share/cairn/metadata-format").read_text()), 11)
         for path in ("man/man1/cairn.1.gz", "bash-completion/completions/cairn", "doc/cairn/LICENSE", *manual, *files):
             self.assertGreater((prefix / "share" / path).stat().st_size, 0)
         self.assertEqual(dead_links(prefix / "share/doc/cairn"), [])

@@ -19,7 +19,7 @@ from failover import Failover
 from harness import run
 from load import Load, client
 from machine import Machine
-from machine_test import MachineTest
+from machine_test import OTHER_DIRECTORY, MachineTest
 from network import isolate
 from paths import REPOSITORY
 from waiting import wait_until
@@ -166,21 +166,20 @@ class Cluster(MachineTest):
         self.assertIn("carol", self.three[0].shell("cairn admin user list"))
         self.three[0].shell("systemctl start cairn-gateway cairn-meta; cairn-cluster wait")
 
-        stranger = "cairn-cluster init ~/stranger cairn1; cairn admin --cluster ~/stranger status"
-        self.assertIn("no valid certificate of this cluster", self.refusal(stranger))
+        self.operate(OTHER_DIRECTORY)
+        self.assertIn("no valid certificate of this cluster", self.refusal("cairn admin --cluster ~/other status"))
 
     def test_04_mistakes_of_the_operator_change_nothing(self) -> None:
         checksums = "cat ~/my-cluster/{ca.key,master.key}; ssh cairn1 'find /etc/cairn -type f | sort | xargs cksum'"
         before = self.operate(checksums)
-        self.operate("cairn-cluster init ~/other cairn1")
+        self.operate(OTHER_DIRECTORY)
         for script, message in {
             "cairn-cluster up ~/third cairn1 cairn2": "at least three machines",
             "cairn-cluster up ~/third cairn1 cairn2 cairn3": "cairn3: it belongs to another cluster",
             "cairn-cluster up ~/cairn cairn1 cairn2 cairn3": "not the directory of a cluster",
             "cairn-cluster up ~/my-cluster cairn4 --zone rack1": "none follows",
             "cairn-cluster upgrade ~/my-cluster README.md": "not a package",
-            "cairn-cluster init ~/my-cluster cairn1": "exists already",
-            "cairn-cluster init ~/third Cairn_1": "not a valid name",
+            "cairn-cluster up ~/third Cairn_1": "not a valid name",
             "cairn-cluster pack ~/my-cluster cairn1 metadata": "not a role",
             "cairn-cluster pack ~/other cairn1 | ssh cairn1 cairn-cluster join": "belongs to another cluster",
             "cairn-cluster pack ~/my-cluster cairn2 | ssh cairn1 cairn-cluster join": "this machine is cairn1",
@@ -308,7 +307,10 @@ class Cluster(MachineTest):
             dpkg-deb --raw-extract target/package/cairn_*.deb ~/next
             echo 'another release' >>~/next/usr/bin/cairn
             dpkg-deb -Znone --build ~/next ~/next.deb
+            echo 10 >~/next/usr/share/cairn/metadata-format
+            dpkg-deb -Znone --build ~/next ~/older.deb
         """)
+        self.assertIn("cannot read metadata of format", self.refusal(f"{upgrade.strip()} ~/older.deb"))
         upgrade = f"{upgrade.strip()} ~/next.deb"
         with self.load([Failover(self.s3)]):
             self.stop_at(upgrade, "cairn2: restarting")

@@ -15,6 +15,15 @@ from paths import REPOSITORY
 
 LOGS = REPOSITORY / "target/machines"
 
+# Creates ~/other, the directory of another cluster with the metadata machine cairn1.
+OTHER_DIRECTORY = """
+cairn admin ca init --directory ~/other >/dev/null
+echo other >~/other/id
+echo cairn1 >~/other/members
+printf '%064d\\n' 1 >~/other/master.key
+printf 'CAIRN_ROOT_ACCESS_KEY=other\\nCAIRN_ROOT_SECRET_KEY=another-secret\\n' >~/other/root-keys.env
+"""
+
 
 class MachineTest(unittest.TestCase):
     @classmethod

@@ -7,7 +7,7 @@ import json
 import unittest
 
 from harness import run
-from machine_test import MachineTest
+from machine_test import OTHER_DIRECTORY, MachineTest
 from network import isolate
 from pages import DOCS, code_blocks
 from waiting import wait_until
@@ -151,9 +151,8 @@ class OneServer(MachineTest):
         self.assertIn("photo", self.server.shell(TRUST + commands))
 
     def test_7_server_grows_into_a_cluster(self):
-        forgetful = (
-            "cairn-cluster init ~/other cairn1; cairn-cluster pack ~/other cairn1 | ssh cairn1 cairn-cluster join"
-        )
+        self.operate(OTHER_DIRECTORY)
+        forgetful = "cairn-cluster pack ~/other cairn1 | ssh cairn1 cairn-cluster join"
         self.assertIn("add --keep-data", self.refusal(forgetful))
         self.assertIn("add --keep-data", self.refusal("cairn-cluster up ~/my-cluster cairn1 cairn2 cairn3"))
         self.server.shell("cairn admin config unset backup.destination --yes")

@@ -33,17 +33,6 @@ create_directory() {
     sync --file-system "$directory"
 }
 
-init() {
-    [ $# -ge 2 ] || wrong_usage
-    local directory=$1 machine
-    shift
-    for machine; do check_name "$machine"; done
-    [ -z "$(printf '%s\n' "$@" | sort | uniq -d)" ] || fail "a machine is named twice"
-    [ ! -e "$directory" ] || fail "$directory exists already; to add a machine to its cluster, use 'up'"
-    create_directory "$directory" "$@"
-    echo "Created the certificate authority and the keys in $directory. Keep it secret, and back it up."
-}
-
 # Prints the roles that a machine has or gets: all_roles_of DIRECTORY MACHINE 'MEMBER...' FURTHER_ROLE...
 all_roles_of() {
     local role wanted
@@ -94,28 +83,4 @@ pack() {
     done
     echo "$machine" >"$scratch/name"
     tar -c -C "$scratch" .
-}
-
-renew() {
-    [ $# -ge 1 ] || wrong_usage
-    local directory=$1 machine failed=()
-    shift
-    check_directory "$directory"
-    local packed=() machines=("$@")
-    mapfile -t packed < <(machines_of "$directory")
-    [ ${#packed[@]} -gt 0 ] || fail "no machine has certificates from $directory yet: use 'up'"
-    [ $# -gt 0 ] || machines=("${packed[@]}")
-    for machine in "${machines[@]}"; do
-        is_among "$machine" "${packed[@]}" || fail "$machine has no certificates from $directory: use 'up'"
-    done
-    for machine in "${machines[@]}"; do
-        echo "$machine:"
-        # A machine that has been set up anew for something else must not join again.
-        # shellcheck disable=SC2029 # The path of the settings is the same on all machines.
-        "$0" pack "$directory" "$machine" | ssh "root@$machine" \
-            "if [ -f $settings/id ]; then cairn-cluster join; else echo 'It is in no cluster.' >&2 && exit 1; fi" ||
-            failed+=("$machine")
-    done
-    [ ${#failed[@]} -eq 0 ] ||
-        fail "not renewed: ${failed[*]}. Repeat the command. If a machine is gone for good, delete $directory/*/MACHINE"
 }

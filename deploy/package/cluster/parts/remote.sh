@@ -1,5 +1,5 @@
 # Functions that run as root on a machine. `on` in machines.sh sends this file with each call, so they work before Cairn
-# is installed, and must work with every release of it. The arguments are the name of a function and its arguments.
+# is installed, and must work with the previous release. The arguments are the name of a function and its arguments.
 # `cairn admin rotate` runs `restart_roles` from the installed copy.
 # shellcheck shell=bash
 set -euo pipefail
@@ -35,6 +35,23 @@ enabled_roles() {
 
 # --- checks, which change nothing -----------------------------------------------------------------------------
 
+# Prints the newest metadata format of the package whose files are under a prefix; 0 for a format below 11.
+format_under() {
+    if [ -f "$1/share/cairn/metadata-format" ]; then
+        cat "$1/share/cairn/metadata-format"
+    elif [ -f "$1/share/cairn/cluster/remote.sh" ]; then
+        # No package of version 0.1.0 states its format, and only the one with format 11 has this file.
+        echo 11
+    else
+        echo 0
+    fi
+}
+
+installed_format() {
+    local program
+    if program=$(command -v cairn); then format_under "${program%/bin/cairn}"; else echo 0; fi
+}
+
 # Prints facts about this machine, each as a word and its value.
 describe() {
     echo "architecture $(uname -m)"
@@ -42,7 +59,7 @@ describe() {
     /usr/bin/cairn) echo 'installed deb' ;;
     /usr/local/bin/cairn) echo 'installed tar' ;;
     esac
-    if command -v cairn >/dev/null; then echo "version $(cairn --version | awk '{ print $2; exit }')"; fi
+    echo "format $(installed_format)"
     if command -v apt-get >/dev/null; then echo 'has_apt yes'; fi
     if [ -f "$settings/id" ]; then echo "id $(<"$settings/id")"; fi
     if [ -f "$settings/name" ]; then echo "name $(<"$settings/name")"; fi
@@ -181,18 +198,35 @@ begin_change() {
 
 # Installs the package on standard input, and restarts nothing. The arguments are deb or tar, and its SHA-256.
 install_package() {
-    local output role
+    local output package
     begin_change
-    package=$(mktemp --suffix ".$1" /var/tmp/cairn.XXXXXXXX)
-    trap 'rm -f "$package"' EXIT
+    scratch=$(mktemp -d /var/tmp/cairn.XXXXXXXX)
+    trap 'rm -rf "$scratch"' EXIT
+    # apt-get reads the package as a user of its own.
+    chmod 755 "$scratch"
+    package=$scratch/cairn.$1
     cat >"$package"
     [ "$(sha256sum <"$package")" = "$2  -" ] || fail "the copy of the package is incomplete"
+    refuse_downgrade "$1" "$package" "$scratch/files"
     # With this directory, the package does not start a single server.
     mkdir -p "$settings"
     output=$("install_$1" "$package" 2>&1 && cairn --version 2>&1) || fail "$output"
     systemctl daemon-reload
-    # An earlier release has not linked its roles to the target.
-    for role in $(enabled_roles); do systemctl --quiet enable "cairn-$role" cairn-cluster.target || true; done
+}
+
+# Fails if a package cannot read all metadata that the installed one may have written. The arguments are deb or tar,
+# the package, and a new directory for its files.
+refuse_downgrade() {
+    local installed
+    installed=$(installed_format)
+    mkdir -m 700 "$3" "$3/usr"
+    case $1 in
+    deb) dpkg-deb --extract "$2" "$3" ;;
+    tar) unpack_tar "$2" "$3/usr" ;;
+    esac
+    [ "$(format_under "$3/usr")" -ge "$installed" ] ||
+        fail "the package was not installed: it cannot read metadata of format $installed, which the installed" \
+            "release has. Name a newer package"
 }
 
 install_deb() {
@@ -202,7 +236,11 @@ install_deb() {
 }
 
 install_tar() {
-    tar --extract --gzip --no-same-owner --no-overwrite-dir --strip-components=1 --directory /usr/local --file "$1"
+    unpack_tar "$1" /usr/local
+}
+
+unpack_tar() {
+    tar --extract --gzip --no-same-owner --no-overwrite-dir --strip-components=1 --directory "$2" --file "$1"
 }
 
 join() {
@@ -212,8 +250,8 @@ join() {
 
 start_roles() {
     systemctl --quiet enable --now "${@/#/cairn-}"
-    # The roles that the operator has stopped stay so. An earlier release has no target.
-    systemctl start --job-mode=ignore-requirements cairn-cluster.target 2>/dev/null || true
+    # The roles that the operator has stopped stay so.
+    systemctl start --job-mode=ignore-requirements cairn-cluster.target
 }
 
 # Waits until these roles are ready, whatever the state of the other machines.

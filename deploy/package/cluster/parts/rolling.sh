@@ -33,6 +33,9 @@ upgrade() {
     survey_machines
     for machine in "${machines[@]}"; do
         choose_package "$machine" "$package" || problem_of_package "$machine" "$package" "name it after the directory"
+        [ "${facts[$machine format]}" -ge "$oldest_rolling_format" ] ||
+            problem "$machine: its release cannot run beside this one. Stop the whole cluster, and install the" \
+                "package by hand, as CHANGELOG.md in the manual describes"
     done
     stop_at_problems
     for machine in "${machines[@]}"; do send_package "$machine"; done

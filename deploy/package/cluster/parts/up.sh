@@ -70,7 +70,7 @@ plan_roles() {
     if [ -f "$directory/members" ]; then
         mapfile -t known < <(machines_of "$directory")
         mapfile -t members <"$directory/members"
-        # `init` names the members, but gives them no certificates.
+        # An interrupted `up` may have named the members, but given them no certificates.
         if [ ${#known[@]} -eq 0 ]; then known=("${members[@]}"); fi
     else
         check_new_directory
