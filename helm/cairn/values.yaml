@@ -86,7 +86,7 @@ dev:
   enabled: false
   size: 10Gi
   storageClass: ""
-  # serve or dev. "" is serve, or dev with inMemory, settings.dev or well-known root keys, or if the pod runs dev now.
+  # serve or dev. "" is serve, or dev with inMemory, settings.dev or well-known root keys.
   command: ""
   # Keep all data in memory, within the memory limit, and use no volume. A restart loses it.
   inMemory: false

@@ -110,8 +110,7 @@ impl Default for PoolSection {
 }
 
 section! {
-    /// Settings that matter only until a new cluster accepts its first write. They have a section of their own, because
-    /// earlier releases ignore the variables of an unknown section: the Helm chart must work with their images.
+    /// Settings that matter only until a new cluster accepts its first write.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, Default)]
     #[serde(deny_unknown_fields, default)]
     pub struct BootstrapSection {

@@ -149,17 +149,12 @@ groups:
         annotations:
           summary: "A tenth of the reads, writes or syncs of {{ $labels.path }}{{ if ne $labels.node `dev` }} of {{ $labels.node }}{{ end }} take over {{ $value | humanizeDuration }}. Check the disk, and `cairn admin top` for its load."
       # The requests that a team's rate rejects with 503 count on neither side, so they neither raise nor hide the alert.
-      # A server of an earlier release has no counter of errors, so all its responses with 500 or 503 count.
       - alert: CairnServerErrors
         expr: >-
-          sum by (namespace, job) (
-          sum by (namespace, job, instance) (rate(cairn_http_server_errors_total{job="cairn"}[5m]))
-          or sum by (namespace, job, instance) (rate(cairn_http_requests_total{job="cairn",status=~"500|503"}[5m])))
+          sum by (namespace, job) (rate(cairn_http_server_errors_total{job="cairn"}[5m]))
           / (sum by (namespace, job) (rate(cairn_http_requests_total{job="cairn"}[5m]))
           - sum by (namespace, job) (rate(cairn_http_requests_total{job="cairn",status=~"500|503"}[5m]))
-          + sum by (namespace, job) (
-          sum by (namespace, job, instance) (rate(cairn_http_server_errors_total{job="cairn"}[5m]))
-          or sum by (namespace, job, instance) (rate(cairn_http_requests_total{job="cairn",status=~"500|503"}[5m])))) > 0.01
+          + sum by (namespace, job) (rate(cairn_http_server_errors_total{job="cairn"}[5m]))) > 0.01
         for: 5m
         labels: {severity: critical}
         annotations:

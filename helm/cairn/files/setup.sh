@@ -4,8 +4,6 @@
 # the root keys, the master key or the CA.
 #
 # WORKLOADS                            one line per StatefulSet: NAME ROLE REPLICAS VOLUME_DEFAULTS SIZE VOLUMES
-# NEWER_VALUES                         sections of the values that images before format 10 cannot apply
-# SERVES_BY_DEFAULT                    set if the single pod is to run `cairn serve`, and no value has chosen that
 # ROOT_SECRET, MASTER_KEY_SECRET       Secrets to generate, if set
 # METRICS_SECRET                       Secret to generate with the token of the metrics, if set
 # MASTER_KEY_ENTRY                     entry of the master key
@@ -41,10 +39,6 @@ check_statefulset() {
     local old_replicas=${BASH_REMATCH[1]} new_replicas=0
     installed_replicas[$1]=$old_replicas
     component=$(field labels app.kubernetes.io/component)
-    if [[ -n ${SERVES_BY_DEFAULT:-} && $response == *'"command":["cairn","dev"]'* ]]; then
-        fail "$1 runs 'cairn dev', and would change to 'cairn serve', which refuses well-known keys and settings" \
-            "for tests. Set dev.command to dev to keep the command, or to serve to change it."
-    fi
     while read -r name role replicas defaults size volumes; do
         [ "$name" = "$1" ] || continue
         new_replicas=$replicas
@@ -85,13 +79,6 @@ check_statefulsets() {
             check_statefulset "$name"
         fi
     done
-}
-
-# An image before format 10 would ignore the backup and the alerts, or fail to start. It is recognized by a setting
-# that it lacks. The invalid value keeps any other image from starting a server.
-check_image() {
-    [[ $(CAIRN_STORAGE_REPLACE_LOST_IF_NEW=invalid cairn storage 2>&1) != *'no such setting'* ]] ||
-        fail "the image is too old for these values: $NEWER_VALUES. Set image.tag to a newer one, or remove them."
 }
 
 check_root_keys() {
@@ -197,7 +184,6 @@ ensure_secret() {
     fi
 }
 
-[ -z "$NEWER_VALUES" ] || check_image
 check_statefulsets
 check_new_pods
 [ -z "${EXISTING_ROOT_SECRET:-}" ] || check_root_keys

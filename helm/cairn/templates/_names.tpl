@@ -116,18 +116,11 @@ labels:
 {{- end }}
 
 {{/*
-Subcommand of a workload. Without dev.command, one pod runs `dev` only if it is set up for tests, or has run that
-before. Argo CD has no `lookup`, and then the setup hook refuses the change. Arguments: the root context and the workload.
+Subcommand of a workload. Without dev.command, one pod runs `dev` only if it is set up for tests. Arguments: the root
+context and the workload.
 */}}
 {{- define "cairn.command" -}}
-{{- $root := first . -}}
 {{- $workload := last . -}}
-{{- $command := $workload.command | default $workload.role -}}
-{{- if and (eq $workload.role "dev") (not $workload.command) (not (include "cairn.isForTests" $root)) -}}
-  {{- $command = "serve" -}}
-  {{- range dig "spec" "template" "spec" "containers" list (lookup "apps/v1" "StatefulSet" $root.Release.Namespace $workload.name) -}}
-    {{- if has "dev" (.command | default list) }}{{ $command = "dev" }}{{ end -}}
-  {{- end -}}
-{{- end -}}
-{{- $command -}}
+{{- $isServer := and (eq $workload.role "dev") (not (include "cairn.isForTests" (first .))) -}}
+{{- $workload.command | default (ternary "serve" $workload.role $isServer) -}}
 {{- end }}

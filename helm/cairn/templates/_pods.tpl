@@ -127,8 +127,8 @@ podAntiAffinity:
 {{- $values := $root.Values -}}
 {{- $name := include "cairn.name" $root -}}
 {{- $servesS3 := has $role (list "gateway" "dev") -}}
-{{- $servesWebsites := and $servesS3 ($values.website).enabled -}}
-{{- $websiteSecrets := and $servesWebsites ($values.website).tlsSecrets -}}
+{{- $servesWebsites := and $servesS3 $values.website.enabled -}}
+{{- $websiteSecrets := and $servesWebsites $values.website.tlsSecrets -}}
 {{- $verifiesPods := and $servesS3 (include "cairn.hasPodIdentity" $root) -}}
 {{- $backupClaim := and (has $role (list "meta" "dev")) ($values.backup).existingClaim -}}
 {{- /* Secrets are mounted as directories, because files with a subPath are never updated. */ -}}
@@ -188,7 +188,6 @@ spec:
       {{- include "cairn.containerFields" (list $root $workload.resources) | nindent 6 }}
       {{- $command := list "cairn" (include "cairn.command" .) }}
       {{- if $workload.readsZone }}{{ $command = concat $command (list "--config" "/etc/cairn/zone/zone.toml") }}{{ end }}
-      {{- if eq $role "storage" }}{{ $command = concat (list "bash" "-c" (include "cairn.storageStart" .) "start") $command }}{{ end }}
       command: {{ toRawJson $command }}
       env:
         {{- include "cairn.env" . | nindent 8 }}

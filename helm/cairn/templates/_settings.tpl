@@ -1,8 +1,8 @@
 {{/* The setting `domains`, with those of wildcard hosts. Arguments: the root context, and s3 or website. */}}
 {{- define "cairn.domainsSetting" -}}
 {{- $values := (first .).Values -}}
-{{- $domains := (get $values (last .)).domains | default list -}}
-{{- range list (get $values.ingress (last .)) (get $values.httpRoute (last .)) | compact -}}
+{{- $domains := (get $values (last .)).domains -}}
+{{- range list (get $values.ingress (last .)) (get $values.httpRoute (last .)) -}}
   {{- if .enabled -}}
     {{- range .hosts }}{{ if hasPrefix "*." . }}{{ $domains = append $domains (trimPrefix "*." .) }}{{ end }}{{ end -}}
   {{- end -}}
@@ -15,7 +15,7 @@ domains: {{ uniq . | join "," | quote }}
 {{/* Settings of websites, as key: value. */}}
 {{- define "cairn.websiteSettings" -}}
 {{- $website := .Values.website -}}
-{{- $hasTLS := or $website.tlsSecrets (and (.Values.ingress.website).enabled .Values.ingress.website.tlsSecret) -}}
+{{- $hasTLS := or $website.tlsSecrets (and .Values.ingress.website.enabled .Values.ingress.website.tlsSecret) -}}
 address: "{{ include "cairn.anyAddress" . }}:9003"
 {{- include "cairn.domainsSetting" (list . "website") }}
 public_protocol: {{ $website.publicProtocol | default (ternary "http" "https" (empty $hasTLS)) }}
@@ -62,7 +62,7 @@ console:
   address: "{{ $any }}:9001"
   metrics_token_file: /etc/cairn/metrics/token
   {{- if has $role (list "gateway" "dev") }}
-  {{- if eq (toString $values.console.pages) "false" }}
+  {{- if not $values.console.pages }}
   pages: false
   {{- end }}
   {{- if $values.console.operatorPolicies }}
@@ -82,7 +82,7 @@ s3:
   {{- if eq $role "gateway" }}
   drain_delay_ms: {{ mul $workload.drainDelaySeconds 1000 }}
   {{- end }}
-{{- if ($values.website).enabled }}
+{{- if $values.website.enabled }}
 website:
   {{- include "cairn.websiteSettings" $root | nindent 2 }}
 {{- end }}
@@ -91,10 +91,10 @@ engine:
 {{- end }}
 {{- if include "cairn.writesObjects" (list $root $role) }}
 encryption:
-  {{- if eq (toString ($values.encryption).enabled) "false" }}
+  {{- if not $values.encryption.enabled }}
   enabled: false
   {{- end }}
-  {{- with ($values.encryption).defaultKmsKey }}
+  {{- with $values.encryption.defaultKmsKey }}
   default_kms_key: {{ quote . }}
   {{- end }}
 {{- end }}
@@ -102,10 +102,10 @@ encryption:
 {{ $section }}: {{ toJson $remote.settings }}
 {{- end }}
 audit:
-  {{- if ($values.audit).stdout }}
+  {{- if $values.audit.stdout }}
   stdout: true
   {{- end }}
-  {{- if and ($values.audit).target (ne $role "storage") }}
+  {{- if and $values.audit.target (ne $role "storage") }}
   target: {{ quote $values.audit.target }}
   {{- end }}
 cluster:
@@ -133,6 +133,9 @@ tls:
   key_file: /etc/cairn/tls/{{ $file }}.key
 node:
   name: $(POD_NAME)
+  {{- if eq $role "gateway" }}
+  state_directory: /var/spool/cairn
+  {{- end }}
   {{- with get (dict "meta" "9101" "storage" "9201") $role }}
   address: "{{ $any }}:{{ . }}"
   advertise: $(POD_NAME).{{ $name }}-{{ $role }}.{{ $domain }}:{{ . }}
@@ -198,20 +201,13 @@ arguments in them. Arguments: the root context and the workload.
 - name: CAIRN_STORAGE_REPLACE_LOST
   valueFrom:
     configMapKeyRef: {name: {{ include "cairn.name" $root }}-cluster, key: replace-lost}
-{{- /* For cairn.storageStart. */}}
-- name: REPLACE_LOST_IF_NEW
+- name: CAIRN_STORAGE_REPLACE_LOST_IF_NEW
   valueFrom:
-    {{- /* Optional, because a rollback to an earlier chart removes the key before it replaces the pods. */}}
-    configMapKeyRef: {name: {{ include "cairn.name" $root }}-cluster, key: replace-lost-if-new, optional: true}
+    configMapKeyRef: {name: {{ include "cairn.name" $root }}-cluster, key: replace-lost-if-new}
 {{- else if eq $workload.role "meta" }}
 - name: CAIRN_BOOTSTRAP_STORAGE_NODES
   valueFrom:
-    {{- /* Optional for the same reason. An image without this setting ignores it. */}}
-    configMapKeyRef: {name: {{ include "cairn.name" $root }}-cluster, key: storage-nodes, optional: true}
-{{- else if eq $workload.role "gateway" }}
-{{- /* The default of node.state_directory. An image before format 10 would not start with that setting. */}}
-- name: STATE_DIRECTORY
-  value: /var/spool/cairn
+    configMapKeyRef: {name: {{ include "cairn.name" $root }}-cluster, key: storage-nodes}
 {{- end }}
 {{- range $settings := list (include "cairn.settings" . | fromYaml) $workload.settings }}
 {{- range $section, $keys := $settings }}
@@ -224,14 +220,4 @@ arguments in them. Arguments: the root context and the workload.
 {{- with $workload.extraEnv }}
 {{ toYaml . }}
 {{- end }}
-{{- end }}
-
-{{/*
-Script that sets storage.replace_lost_if_new if the image has that setting, and then runs its arguments. An image
-before format 10 would not start with the variable, and takes an empty volume only with `replaceLost: true`.
-*/}}
-{{- define "cairn.storageStart" -}}
-CAIRN_STORAGE_REPLACE_LOST_IF_NEW=invalid cairn storage 2>&1 | grep -q 'no such setting' ||
-  export CAIRN_STORAGE_REPLACE_LOST_IF_NEW=${CAIRN_STORAGE_REPLACE_LOST_IF_NEW:-$REPLACE_LOST_IF_NEW}
-exec "$@"
 {{- end }}

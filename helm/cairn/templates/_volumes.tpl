@@ -1,14 +1,11 @@
-{{/*
-The storage groups as a JSON list, each with its name, replicas, drives and storageClass. `helm upgrade --reuse-values`
-lacks the values that the installed chart does not have, so their defaults are repeated here.
-*/}}
+{{/* The storage groups as a JSON list, each with its name, replicas, drives, size and storageClass. */}}
 {{- define "cairn.groups" -}}
 {{- $storage := .Values.storage -}}
 {{- $groups := list -}}
 {{- range $storage.groups | default (list dict) -}}
-  {{- $group := deepCopy . -}}
-  {{- range $key, $default := dict "name" "main" "replicas" 4 "drives" 1 "size" "" "storageClass" "" -}}
-    {{- $_ := set $group $key (get $group $key | default (get $storage $key) | default $default) -}}
+  {{- $group := merge (deepCopy .) (dict "name" "main") -}}
+  {{- range $key := list "replicas" "drives" "size" "storageClass" -}}
+    {{- $_ := set $group $key (get $group $key | default (get $storage $key)) -}}
   {{- end -}}
   {{- $groups = append $groups $group -}}
 {{- end -}}
@@ -58,7 +55,7 @@ has to state it. Arguments: the root context, the workload, and its StatefulSet 
 {{- $bytes := include "cairn.bytes" $size -}}
 {{- $differs := ne $bytes (include "cairn.bytes" $template) -}}
 {{- $isResizable := or $differs (ne $bytes (include "cairn.bytes" ($previous | default $size))) -}}
-{{- /* An earlier chart could give the default size to the templates of smaller claims. */ -}}
+{{- /* Existing claims may be smaller than a template with the default size. */ -}}
 {{- if and $workload.size (or $stated (ne $bytes (include "cairn.bytes" ($claim | default $size)))) -}}
   {{- $isResizable = true -}}
 {{- end -}}
@@ -84,8 +81,8 @@ Volumes of a workload, as the fields that cairn.workloads describes. Arguments: 
 {{- $sizes := include "cairn.sizes" (list $root $workload $installed) | fromYaml -}}
 {{- $defaults := empty $workload.size | ternary (list "size") list -}}
 {{- /* Other charts share global.storageClass, and some take "-" for no class. */ -}}
-{{- $global := ($root.Values.global).storageClass | default "" | trimPrefix "-" -}}
-{{- /* The first charts ignored that value, and their StatefulSets have to stay without a class. */ -}}
+{{- $global := $root.Values.global.storageClass | default "" | trimPrefix "-" -}}
+{{- /* A StatefulSet that was created without that class has to stay without it. */ -}}
 {{- $ignoresGlobal := and $global (hasSuffix "(class not set)" (get $annotations "cairn/volumes")) (not (contains "class" (get $annotations "cairn/volume-defaults"))) -}}
 {{- $class := $workload.storageClass | default "" | trimPrefix "-" -}}
 {{- if not (or $workload.storageClass $ignoresGlobal) -}}

@@ -77,9 +77,5 @@ Pods with several shards of an object stop one at a time.
 
 {{/* Content of the provisioning file. */}}
 {{- define "cairn.provisioning" -}}
-{{- $file := pick .Values.provisioning "users" "buckets" -}}
-{{- /* Gateways of earlier releases refuse these lists, and they read the file during an upgrade. */ -}}
-{{- with .Values.provisioning.accounts }}{{ $_ := set $file "accounts" . }}{{ end -}}
-{{- with .Values.provisioning.keys }}{{ $_ := set $file "keys" . }}{{ end -}}
-{{ toPrettyJson $file }}
+{{ pick .Values.provisioning "accounts" "users" "keys" "buckets" | toPrettyJson }}
 {{- end }}

@@ -60,7 +60,7 @@ spec:
   secretName: {{ include "cairn.s3Secret" $ }}
   dnsNames:
     {{- $names := list $name $service (print $service ".svc") (print $name "." (include "cairn.domain" $)) }}
-    {{- if ($.Values.controller).enabled }}{{ $names = append $names (print $name "-console." (include "cairn.domain" $)) }}{{ end }}
+    {{- if $.Values.controller.enabled }}{{ $names = append $names (print $name "-console." (include "cairn.domain" $)) }}{{ end }}
     {{- $.Values.s3.tls.dnsNames | default $names | toYaml | nindent 4 }}
   issuerRef:
     {{- toYaml . | nindent 4 }}

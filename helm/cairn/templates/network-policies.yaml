@@ -47,10 +47,10 @@ spec:
       from:
         {{- include "cairn.peer" (list $ "meta" "gateway") | nindent 8 }}
     {{- end }}
-    {{- if ($.Values.controller).enabled }}
+    {{- if $.Values.controller.enabled }}
     {{- include "cairn.controllerIngress" $ | nindent 4 }}
     {{- end }}
-    {{- if ($.Values.website).enabled }}
+    {{- if $.Values.website.enabled }}
     - ports:
         - {protocol: TCP, port: 9003}
         {{- if $.Values.website.tlsSecrets }}

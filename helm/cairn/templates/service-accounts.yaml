@@ -38,7 +38,7 @@ roleRef:
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}-zone, namespace: {{ quote .Release.Namespace }}}
 {{- end }}
-{{- if and (include "cairn.hasPodIdentity" .) (.Values.podIdentity).bindDiscoveryRole }}
+{{- if and (include "cairn.hasPodIdentity" .) .Values.podIdentity.bindDiscoveryRole }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

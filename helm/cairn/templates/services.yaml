@@ -29,9 +29,9 @@ spec:
       {{- with .Values.service.nodePort }}
       nodePort: {{ int . }}
       {{- end }}
-{{- if (.Values.website).enabled }}
+{{- if .Values.website.enabled }}
 ---
-{{ include "cairn.clientService" (list . "website" "website" (.Values.website.service | default dict)) }}
+{{ include "cairn.clientService" (list . "website" "website" .Values.website.service) }}
   ports:
     - {name: website, port: 80, targetPort: website, appProtocol: http}
     {{- if .Values.website.tlsSecrets }}

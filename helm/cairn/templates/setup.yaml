@@ -22,18 +22,9 @@
       {{- if $workload.isResizable }}{{ $resizableClaims = append $resizableClaims $claim }}{{ end }}
     {{- end }}
   {{- end }}
-  {{- if and (not .command) (eq (include "cairn.command" (list $ .)) "serve") }}
-    {{- $_ := set $variables "SERVES_BY_DEFAULT" true }}
-  {{- end }}
 {{- end }}
 {{- $_ := merge $variables (dict "WORKLOADS" (join "\n" $lines) "RESIZABLE" (join " " $resizable)) }}
-{{- $newerValues := list }}
-{{- range $section, $isUsed := dict "alerts" .Values.alerts "backup" .Values.backup "controller" (.Values.controller).enabled }}
-  {{- if $isUsed }}{{ $newerValues = append $newerValues $section }}{{ end }}
-{{- end }}
-{{- $_ = set $variables "NEWER_VALUES" (join ", " $newerValues) }}
-{{- /* `helm upgrade --reuse-values` lacks values that the installed chart does not have. */}}
-{{- $drainTimeout := .Values.storage.drainTimeoutSeconds | default 240 | int }}
+{{- $drainTimeout := .Values.storage.drainTimeoutSeconds | int }}
 {{- $_ = merge $variables (dict "CONSOLE" (include "cairn.consoleAddress" .) "CAIRN_S3_REGION" .Values.s3.region "DRAIN_TIMEOUT_SECONDS" $drainTimeout) }}
 {{- with .Values.rootKeys }}
   {{- $_ = merge $variables (dict "ACCESS_KEY_ENTRY" .accessKeyEntry "SECRET_KEY_ENTRY" .secretKeyEntry) }}

@@ -100,22 +100,6 @@ class Namespace:
         program.chmod(0o755)
         return directory / "calls"
 
-    def use_earlier_image(self) -> None:
-        """Makes `cairn` refuse the variables of settings that format 10 has added to existing sections, as earlier
-        releases do."""
-        program = self.programs / "cairn"
-        program.unlink()
-        program.write_text(
-            f"""#!/bin/sh
-            if env | grep -E '^CAIRN_(NODE_STATE_DIRECTORY|STORAGE_REPLACE_LOST_IF_NEW)='; then
-                echo 'there is no such setting' >&2
-                exit 1
-            fi
-            exec '{BINARY}' "$@"
-            """
-        )
-        program.chmod(0o755)
-
     def ca(self, cluster: str) -> Path:
         """Returns the directory of a CA for a cluster of this name."""
         directory = self.directory / f"ca-{cluster}"

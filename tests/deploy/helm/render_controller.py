@@ -3,7 +3,7 @@
 import pages
 import yaml
 from cases import Case
-from releases import CHART, Object, Release, matrix, pod_of, render, variables
+from releases import Object, Release, matrix, pod_of, render, variables
 
 MANUAL = pages.DOCS / "operate/kubernetes-buckets.md"
 EXTERNAL = {"externalConsole": "https://cairn.invalid:9001", "endpoint": "https://cairn.invalid:9000"}
@@ -58,15 +58,12 @@ class Controller(Case):
         shared = render(enabled(**documented("Buckets that exist already")["controller"]))
         self.assertEqual(flag(shared, "share"), ["datasets:analytics:read"])
 
-    def test_lower_values_replace_the_defaults_and_reused_values_get_them(self) -> None:
+    def test_lower_values_replace_the_defaults(self) -> None:
         limits = {"limits": {"buckets": 0, "public": True}, "namespaceLimits": {"web": {"public": False}}}
         self.assertEqual(
             flag(render(enabled(**limits)), "namespace"),
             ["*,buckets=0,accesses=50,quota=100GiB,public=true", "web,buckets=0,accesses=50,quota=100GiB,public=false"],
         )
-        defaults = yaml.safe_load((CHART / "values.yaml").read_text())["controller"]
-        reused = render({"controller": dict.fromkeys(defaults) | {"enabled": True}})
-        self.assertCountEqual(reused.objects, render(enabled()).objects)
 
     def test_controller_has_few_rights_and_gateways_have_none(self) -> None:
         reading = {("*", plural, verb) for plural in ("buckets", "bucketaccesses") for verb in ("list", "watch")}

@@ -2,11 +2,16 @@
 
 import json
 import re
+import shutil
+import tomllib
 
 import recipes
+import released_chart
 import schemas
 import tools
+import yaml
 from cases import Case, selects, storage
+from paths import REPOSITORY
 from releases import CHART, VALUES, matrix, pod_of, render, variables
 
 
@@ -122,7 +127,7 @@ class Objects(Case):
     def test_recipes_render_the_same_pods_for_each_revision_of_the_chart(self) -> None:
         # Flux appends the commit to the chart's version.
         directory = self.directory()
-        self.succeeds(tools.helm(), "package", CHART, "--version=0.1.0+0123456789ab", directory=directory)
+        self.succeeds(tools.helm(), "package", CHART, "--version=0.2.0+0123456789ab", directory=directory)
         [package] = directory.iterdir()
         for tool, values in recipes.values().items():
             releases = render(values), render(values, "--is-upgrade", chart=package)
@@ -177,12 +182,15 @@ class Objects(Case):
         [rule] = release.get("Ingress", "cairn-console")["spec"]["rules"]
         self.assertEqual([path["path"] for path in rule["http"]["paths"]], ["/admin/v1", "/-/writable", "/console"])
 
-    def test_values_of_earlier_charts_render_the_defaults(self) -> None:
-        newer = dict.fromkeys(("encryption", "vault", "tiers", "podIdentity", "oidc", "ldap"))
-        newer |= dict.fromkeys(("events", "replication", "audit", "website", "backup", "alerts"))
-        newer |= {"ingress": {"website": None}, "httpRoute": {"website": None}, "networkPolicy": {"websiteFrom": None}}
-        newer |= {"console": dict.fromkeys(("pages", "publicUrl", "s3Url"))}
-        newer |= {"global": None, "templateSizes": None, "dev": {"command": None}}
-        newer |= {"storage": dict.fromkeys(("size", "replicas", "drives", "storageClass", "groups"))}
-        reused = render(newer | {"provisioning": {"accounts": None}})
-        self.assertCountEqual(reused.objects, matrix()["defaults"].objects)
+    def test_values_that_helm_reuses_from_the_previous_chart_are_complete(self) -> None:
+        chart = shutil.copytree(CHART, self.directory() / "chart")
+        shutil.copy(released_chart.extract(self.directory()) / "values.yaml", chart)
+        self.assertCountEqual(render({}, chart=chart).objects, matrix()["defaults"].objects)
+
+    def test_missing_value_neither_ends_encryption_nor_falls_back_to_a_default(self) -> None:
+        self.refuses(({"encryption": {"enabled": None}}, "enabled"), ({"storage": {"replicas": None}}, "replicas"))
+
+    def test_chart_has_the_version_of_the_program(self) -> None:
+        version = tomllib.loads((REPOSITORY / "Cargo.toml").read_text())["workspace"]["package"]["version"]
+        chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
+        self.assertEqual((chart["version"], chart["appVersion"]), (version, version))

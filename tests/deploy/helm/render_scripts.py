@@ -90,16 +90,11 @@ class Scripts(Case):
                 self.assertIn(reason, setup.stderr)
         self.assertEqual(self.changed_since(before), set())
 
-    def test_setup_changes_the_command_of_a_single_pod_only_if_a_value_names_it(self) -> None:
-        self.store.install(render({"dev": {"enabled": True, "command": "dev"}}))
-        for command, is_refused in (("", True), ("dev", False), ("serve", False)):
-            with self.subTest(command):
-                release = render({"dev": {"enabled": True, "command": command}})
-                [container] = pod_of(release.get("StatefulSet", "cairn-dev"))["spec"]["containers"]
-                self.assertEqual(container["command"], ["cairn", command or "serve"])
-                setup = self.store.run_job(release, "Job", "setup")
-                self.assertEqual(setup.returncode, int(is_refused), setup.stderr)
-                self.assertEqual("Set dev.command" in setup.stderr, is_refused)
+    def test_single_pod_runs_serve_unless_its_values_are_for_tests(self) -> None:
+        for values, expected in (({}, "serve"), ({"command": "dev"}, "dev"), ({"inMemory": True}, "dev")):
+            release = render({"dev": {"enabled": True} | values})
+            [container] = pod_of(release.get("StatefulSet", "cairn-dev"))["spec"]["containers"]
+            self.assertEqual(container["command"], ["cairn", expected], values)
 
     def test_setup_drains_and_removes_the_pods_that_go_or_fails_with_the_reason(self) -> None:
         self.store.install(render(storage(a=5, b=2)))

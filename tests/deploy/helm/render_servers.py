@@ -64,23 +64,13 @@ class Servers(Case):
                         stop = server.execute(*lifecycle["preStop"]["exec"]["command"])
                         self.assertEqual(stop.returncode, 0, stop.stderr)
 
-    def test_an_earlier_image_starts_without_newer_settings_and_is_refused_for_newer_values(self) -> None:
+    def test_storage_pod_takes_a_new_volume_in_place_of_a_lost_one(self) -> None:
         release = matrix()["defaults"]
         namespace = self.install(release)
         storage = release.get("StatefulSet", "cairn-storage-main")
         with Pod(namespace, release, storage).serve() as server:
             server.wait_for("startupProbe", "live")
             self.assertRegex(server.log.read_text(), r"replace_lost_if_new\W+true")
-
-        namespace.use_earlier_image()
-        namespace.install(release)
-        for workload in (storage, release.get("Deployment", "cairn-gateway")):
-            with Pod(namespace, release, workload).serve() as server:
-                server.wait_for("startupProbe", "live")
-        for section in ("alerts", "backup", "controller"):
-            setup = namespace.run_job(matrix()[section], "Job", "setup")
-            self.assertEqual(setup.returncode, 1, setup.stdout)
-            self.assertIn(f"the image is too old for these values: {section}. Set image.tag", setup.stderr)
 
     def test_one_pod_is_restored_from_its_claim_with_its_own_master_key(self) -> None:
         release = matrix()["dev-backup"]

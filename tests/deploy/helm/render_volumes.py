@@ -124,8 +124,8 @@ class Upgrades(Case):
                     name = f"{template['metadata']['name']}-{item['metadata']['name']}-{ordinal}"
                     self.objects["persistentvolumeclaims"].setdefault(name, template | {"metadata": {"name": name}})
 
-    def install_released(self, values: Object, commit: str = released_chart.WITH_SMALL_VOLUMES) -> Release:
-        release = render(values, chart=released_chart.extract(self.directory(), commit))
+    def install_released(self, values: Object) -> Release:
+        release = render(values, chart=released_chart.extract(self.directory()))
         self.install(release)
         return release
 
@@ -151,21 +151,21 @@ class Upgrades(Case):
 
     def test_unchanged_values_change_no_claim_and_need_no_further_right(self) -> None:
         group = {"name": "main", "replicas": 4, "drives": 2, "size": "1Ti", "storageClass": "local"}
-        cases = [("402f1a90", {"global": {"storageClass": "ssd"}})]
-        cases += itertools.product(
-            released_chart.COMMITS, [{"storage": {"groups": [group]}}, {"dev": {"enabled": True}}]
-        )
-        for commit, values in cases:
-            with self.subTest(commit=commit, values=values):
+        for values in (
+            {"global": {"storageClass": "ssd"}},
+            {"storage": {"groups": [group]}},
+            {"dev": {"enabled": True}},
+        ):
+            with self.subTest(values=values):
                 self.setUp()
-                released = self.install_released(values, commit)
+                released = self.install_released(values)
                 claims = json.dumps(self.objects["persistentvolumeclaims"])
                 self.assertLessEqual(rights(self.upgrade(values)), rights(released) | RIGHTS_ON_NEW_SECRETS)
                 self.assertEqual(json.dumps(self.objects["persistentvolumeclaims"]), claims)
 
-    def test_defaults_that_have_changed_stop_the_upgrade_until_the_named_values_are_set(self) -> None:
+    def test_volumes_that_differ_from_the_defaults_stop_the_upgrade_until_the_named_values_are_set(self) -> None:
+        released = self.install_released({"storage": {"size": "10Gi"}})
         values: Object = {"global": {"storageClass": "ssd"}}
-        released = self.install_released(values)
         self.assert_refused(values, 'set meta.storageClass and storage.storageClass to "-"')
         values |= {"meta": {"storageClass": "-"}, "storage": {"storageClass": "-"}}
         self.assert_refused(values, "Set storage.size to 10Gi")
@@ -198,10 +198,10 @@ class Upgrades(Case):
             self.assertEqual(self.sizes(), sizes)
 
     def test_claims_below_the_default_size_of_their_template_grow_only_on_request(self) -> None:
-        # An upgrade to that chart has replaced the StatefulSet, and kept the claims.
-        self.install_released({})
+        # The StatefulSet has been replaced, and its claims were kept.
+        self.install(render({"storage": {"size": "10Gi"}}))
         del self.objects["statefulsets"][MAIN]
-        self.install_released({}, "402f1a90")
+        self.install(render({}))
         for values in ({}, {"templateSizes": {MAIN: "40Gi"}}):
             self.upgrade(values)
             self.assertEqual(self.sizes(), {"10Gi"})

@@ -57,23 +57,6 @@ tests:
         eval_time: 12m
         exp_samples: [{labels: '{namespace="both"}', value: 1}, {labels: '{namespace="down"}', value: 1}]
 
-  - name: servers without the counter of errors raise the alert, also beside upgraded ones
-    interval: 1m
-    input_series:
-      - {series: 'cairn_http_requests_total{job="cairn",namespace="old",instance="a",status="200"}', values: 0+100x12}
-      - {series: 'cairn_http_requests_total{job="cairn",namespace="old",instance="a",status="500"}', values: 0+5x12}
-      - {series: 'cairn_http_requests_total{job="cairn",namespace="mixed",instance="a",status="503"}', values: 0+5x12}
-      - {series: 'cairn_http_requests_total{job="cairn",namespace="mixed",instance="b",status="200"}', values: 0+100x12}
-      - {series: 'cairn_http_requests_total{job="cairn",namespace="mixed",instance="b",status="503"}', values: 0+6000x12}
-      - {series: 'cairn_http_server_errors_total{job="cairn",namespace="mixed",instance="b"}', values: 0x12}
-      - {series: 'cairn_http_requests_total{job="cairn",namespace="healthy",instance="a",status="200"}', values: 0+100x12}
-      - {series: 'cairn_http_requests_total{job="cairn",namespace="healthy",instance="b",status="503"}', values: 0+6000x12}
-      - {series: 'cairn_http_server_errors_total{job="cairn",namespace="healthy",instance="b"}', values: 0x12}
-    promql_expr_test:
-      - expr: count by (namespace) (ALERTS{alertname="CairnServerErrors",alertstate="firing"})
-        eval_time: 12m
-        exp_samples: [{labels: '{namespace="mixed"}', value: 1}, {labels: '{namespace="old"}', value: 1}]
-
   - name: a process is named by its pod, or else by its address
     interval: 1m
     input_series:

@@ -1,17 +1,6 @@
-{{/*
-The values under `controller`, as YAML. The defaults are repeated here, because `helm upgrade --reuse-values` from a
-chart without the controller lacks them.
-*/}}
-{{- define "cairn.controller" -}}
-{{- $defaults := dict "namespaces" (list "*") "definitions" "auto" "https" "auto" "serviceAccounts" true -}}
-{{- $_ := set $defaults "limits" (dict "buckets" 20 "accesses" 50 "quota" "100GiB" "public" false "compliance" false "anyName" false) -}}
-{{- $_ = set $defaults "resources" (dict "requests" (dict "cpu" "10m" "memory" "32Mi") "limits" (dict "memory" "256Mi")) -}}
-{{- .Values.controller | default dict | deepCopy | mergeOverwrite $defaults | toYaml -}}
-{{- end }}
-
 {{/* "true" unless the release is only a controller for a store elsewhere. */}}
 {{- define "cairn.hasStore" -}}
-{{ if not (.Values.controller).externalConsole }}true{{ end }}
+{{ if not .Values.controller.externalConsole }}true{{ end }}
 {{- end }}
 
 {{/* Name by which resources choose the controller. It differs between all releases of a Kubernetes cluster. */}}
@@ -23,19 +12,19 @@ chart without the controller lacks them.
 
 {{/* Issuer of tokens that the provider `kubernetes` of the gateways trusts. */}}
 {{- define "cairn.podIssuer" -}}
-{{ (.Values.podIdentity).issuer | default (print "https://kubernetes.default.svc." .Values.clusterDomain) }}
+{{ .Values.podIdentity.issuer | default (print "https://kubernetes.default.svc." .Values.clusterDomain) }}
 {{- end }}
 
 {{/* "true" if the gateways have the provider `kubernetes`, which the controller turns on unless it has another one. */}}
 {{- define "cairn.hasPodIdentity" -}}
-{{- $controller := include "cairn.controller" . | fromYaml -}}
+{{- $controller := .Values.controller -}}
 {{- $isNeeded := and $controller.enabled $controller.serviceAccounts (not $controller.issuer) (not (.Values.oidc).kubernetes) -}}
-{{- if and (include "cairn.hasStore" .) (or (.Values.podIdentity).enabled $isNeeded) }}true{{ end -}}
+{{- if and (include "cairn.hasStore" .) (or .Values.podIdentity.enabled $isNeeded) }}true{{ end -}}
 {{- end }}
 
 {{/* Issuer that the roles of service accounts trust. Empty if the controller creates no roles. */}}
 {{- define "cairn.controllerIssuer" -}}
-{{- $controller := include "cairn.controller" . | fromYaml -}}
+{{- $controller := .Values.controller -}}
 {{- if $controller.serviceAccounts -}}
   {{- $own := and (include "cairn.hasPodIdentity" .) (include "cairn.podIssuer" .) -}}
   {{- $controller.issuer | default $own | default ((.Values.oidc).kubernetes).issuer | default "" -}}
@@ -44,7 +33,7 @@ chart without the controller lacks them.
 
 {{/* Arguments of `cairn controller`, as a YAML list. */}}
 {{- define "cairn.controllerArguments" -}}
-{{- $controller := include "cairn.controller" . | fromYaml -}}
+{{- $controller := .Values.controller -}}
 - --name={{ include "cairn.controllerName" . }}
 - {{ include "cairn.controllerConsole" . | print "--console-address=" | quote }}
 - {{ $controller.endpoint | default (include "cairn.s3Url" .) | print "--endpoint=" | quote }}
@@ -83,7 +72,7 @@ chart without the controller lacks them.
 
 {{/* Address at which the controller calls the store. It has HTTPS if the certificate of s3.tls has that name. */}}
 {{- define "cairn.controllerConsole" -}}
-{{- $controller := include "cairn.controller" . | fromYaml -}}
+{{- $controller := .Values.controller -}}
 {{- $address := include "cairn.consoleAddress" . -}}
 {{- $tls := .Values.s3.tls -}}
 {{- $isNamed := and $tls.issuerRef (or (not $tls.dnsNames) (has (splitList ":" $address | first) $tls.dnsNames)) -}}
@@ -107,7 +96,7 @@ console-ca: {secretName: {{ quote . }}}
 
 {{/* Ingress rules of the pods that serve S3: for the controller, and for the namespaces whose Secrets name the Service. */}}
 {{- define "cairn.controllerIngress" -}}
-{{- $controller := include "cairn.controller" . | fromYaml -}}
+{{- $controller := .Values.controller -}}
 - ports: [{protocol: TCP, port: 9001}]
   from:
     {{- include "cairn.peer" (list . "controller") | nindent 4 }}
@@ -129,7 +118,7 @@ Owner of the installed definitions if that is not this release, and controller.d
 to install over them.
 */}}
 {{- define "cairn.otherDefinitions" -}}
-{{- if eq (toString (include "cairn.controller" . | fromYaml).definitions) "auto" -}}
+{{- if eq (toString .Values.controller.definitions) "auto" -}}
   {{- with lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "buckets.cairn.internal" -}}
     {{- $name := dig "metadata" "annotations" "meta.helm.sh/release-name" "" . -}}
     {{- $namespace := dig "metadata" "annotations" "meta.helm.sh/release-namespace" "" . -}}
@@ -144,7 +133,7 @@ to install over them.
 
 {{/* Part of the notes about the controller. */}}
 {{- define "cairn.controllerNotes" -}}
-{{- $namespaces := (include "cairn.controller" . | fromYaml).namespaces -}}
+{{- $namespaces := .Values.controller.namespaces -}}
 The controller {{ include "cairn.controllerName" . }} serves Bucket and BucketAccess in {{ has "*" $namespaces | ternary "all namespaces" (join ", " $namespaces) }}. Teams start with docs/use/kubernetes.md.
 {{- if not .Values.controller.clusterId }}
 To find the buckets from a rebuilt Kubernetes cluster, you need the id of this one: see "Restore" in docs/operate/kubernetes-buckets.md.

@@ -1,10 +1,10 @@
 {{- /* Refuses values of the controller that are unsafe or contradict each other. Renders nothing. */ -}}
-{{- $controller := include "cairn.controller" . | fromYaml -}}
+{{- $controller := .Values.controller -}}
 {{- if $controller.externalConsole -}}
   {{- if not (and $controller.enabled $controller.endpoint .Values.rootKeys.existingSecret) -}}
     {{- fail "controller.externalConsole needs controller.enabled, the store's S3 URL in controller.endpoint, and its root keys in rootKeys.existingSecret." -}}
   {{- end -}}
-  {{- $ofStore := dict "dev" .Values.dev.enabled "backup" .Values.backup "alerts" .Values.alerts "podIdentity" (.Values.podIdentity).enabled -}}
+  {{- $ofStore := dict "dev" .Values.dev.enabled "backup" .Values.backup "alerts" .Values.alerts "podIdentity" .Values.podIdentity.enabled -}}
   {{- $_ := set $ofStore "s3.tls" (include "cairn.s3Secret" .) -}}
   {{- $_ = set $ofStore "tls" (ne .Values.tls.mode "builtin") -}}
   {{- range $name, $entries := pick .Values.provisioning "accounts" "users" "keys" "buckets" "existingSecret" -}}

@@ -1,5 +1,5 @@
 {{- /* Not in the chart's folder crds/, which Helm neither applies at an upgrade nor leaves out by a value. */}}
-{{- $controller := include "cairn.controller" . | fromYaml }}
+{{- $controller := .Values.controller }}
 {{- if and $controller.enabled $controller.definitions (not (include "cairn.otherDefinitions" .)) }}
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
 {{- $definition := $.Files.Get $path | fromYaml }}

@@ -1,4 +1,4 @@
-{{- $controller := include "cairn.controller" . | fromYaml }}
+{{- $controller := .Values.controller }}
 {{- if $controller.enabled }}
 {{- $options := mergeOverwrite (omit .Values.common "resources" | deepCopy) $controller }}
 {{- $annotations := $options.podAnnotations | default dict }}

@@ -1,4 +1,4 @@
-{{- $controller := include "cairn.controller" . | fromYaml }}
+{{- $controller := .Values.controller }}
 {{- if $controller.enabled }}
 {{- $account := print (include "cairn.name" .) "-controller" }}
 {{- $prefix := printf "cairn:%s:%s" .Release.Namespace $account }}

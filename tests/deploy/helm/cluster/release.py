@@ -108,7 +108,7 @@ class Release:
         pods = {name: item["spec"]["template"]["spec"] for name, item in by_name("statefulsets,deployments").items()}
         commands = {name: pod["containers"][0]["command"] for name, pod in pods.items()}
         return {
-            # A script may precede the server.
+            # In the previous release's chart, a script precedes the storage node.
             "commands": {name: command[command.index("cairn") :] for name, command in commands.items()},
             "secrets": {name: item["data"] for name, item in by_name("secrets", "--selector=owner!=helm").items()},
             "claims": {name: (item["metadata"]["uid"], item["spec"]) for name, item in by_name("pvc").items()},
@@ -257,8 +257,14 @@ class ReleaseTest(unittest.TestCase):
 
 
 class ReleasedChartTest(ReleaseTest):
-    """Tests of a release that was installed from an earlier chart with smaller volumes, but with the current image."""
+    """Tests of a release that was installed from the previous release's chart, but with the current image."""
 
     @classmethod
     def first_chart(cls) -> Path:
         return released_chart.extract(Path(cls.release.directory.name))
+
+    def with_added_secrets(self, state: Object) -> Object:
+        """Returns a lasting state from before the upgrade, with the Secrets that the upgrade has added."""
+        secrets = self.release.lasting_state()["secrets"]
+        added = {name: secrets[name] for name in ("cairn-metrics", "cairn-storage-keys")}
+        return state | {"secrets": state["secrets"] | added}

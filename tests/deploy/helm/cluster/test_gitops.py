@@ -30,6 +30,10 @@ class SyncedRecipe(ReleaseTest):
 class SyncedUpgrade(ReleasedChartTest):
     release_type = SyncedRelease
 
+    @classmethod
+    def prepare(cls) -> Object:
+        return {"storage": {"size": "10Gi"}}
+
     def apply(self, values: Object) -> None:
         """Runs the manual's commands for `kubectl apply`."""
         self.release.shell(
@@ -43,7 +47,7 @@ class SyncedUpgrade(ReleasedChartTest):
         state, processes = self.release.lasting_state(), self.release.processes()
 
         with self.assertRaisesRegex(AssertionError, "Set storage.size to 10Gi"):
-            self.release.upgrade(**ROLLING_UPDATE)
+            self.release.upgrade(storage={}, **ROLLING_UPDATE)
         with self.assertRaisesRegex(AssertionError, "Set storage.size to 10Gi"):
             self.apply(ROLLING_UPDATE)
         self.assertEqual((self.release.lasting_state(), self.release.processes()), (state, processes))
@@ -53,7 +57,7 @@ class SyncedUpgrade(ReleasedChartTest):
         self.release.kubectl("delete", hook, "cairn-setup")
         self.release.upgrade(storage={"size": "10Gi"}, **ROLLING_UPDATE)
 
-        self.assertEqual(self.release.lasting_state(), state)
+        self.assertEqual(self.release.lasting_state(), self.with_added_secrets(state))
         self.assertFalse(set(self.release.processes().values()) & set(processes.values()))
         self.release.healthy_status()
         assert_stored(self.release.s3(), "synced")
@@ -66,14 +70,10 @@ class SyncedPod(ReleaseTest):
     def prepare(cls) -> Object:
         return {"dev": {"enabled": True, "command": "dev"}}
 
-    def test_only_a_value_changes_the_command(self) -> None:
+    def test_serve_opens_the_store_of_dev(self) -> None:
         store(self.release.s3(), "synced")
         state = self.release.lasting_state()
 
-        with self.assertRaisesRegex(AssertionError, "Set dev.command"):
-            self.release.upgrade(dev={"enabled": True})
-        self.assertEqual(self.release.lasting_state(), state)
-
-        self.release.upgrade(dev={"enabled": True, "command": "serve"})
+        self.release.upgrade(dev={"enabled": True})
         self.assertEqual(self.release.lasting_state(), state | {"commands": {"cairn-dev": ["cairn", "serve"]}})
         assert_stored(self.release.s3(), "synced")

@@ -1,4 +1,4 @@
-"""Upgrades by Helm from an earlier chart, whose volumes were smaller."""
+"""Upgrades by Helm from the previous release's chart, with volumes that differ from the defaults."""
 
 import json
 
@@ -8,6 +8,8 @@ from release import CHART, NAME, Object, ReleasedChartTest, assert_stored, store
 
 STORAGE = "cairn-storage-main"
 DEPLOYER = "deployer"
+# Class that the existing volumes do not have.
+GLOBAL_CLASS = {"global": {"storageClass": "ignored"}}
 
 
 def allow_expansion(is_allowed: bool) -> None:
@@ -32,8 +34,7 @@ def create_deployer() -> None:
 class Upgrade(ReleasedChartTest):
     @classmethod
     def prepare(cls) -> Object:
-        # The earlier chart ignores this class.
-        return {"global": {"storageClass": "ignored"}}
+        return GLOBAL_CLASS | {"meta": {"storageClass": "-"}, "storage": {"storageClass": "-", "size": "10Gi"}}
 
     def sizes(self) -> set[str]:
         """Returns the sizes of the storage's claims."""
@@ -46,13 +47,10 @@ class Upgrade(ReleasedChartTest):
         uid = self.release.get("statefulset", STORAGE)["metadata"]["uid"]
 
         create_deployer()
-        self.release.helm("upgrade", NAME, CHART, "--wait", "--reuse-values", f"--kube-as-user={DEPLOYER}")
-        secrets = self.release.lasting_state()["secrets"]
-        state["secrets"] |= {added: secrets[added] for added in ("cairn-metrics", "cairn-storage-keys")}
+        self.release.helm("upgrade", NAME, CHART, "--wait", "--reset-then-reuse-values", f"--kube-as-user={DEPLOYER}")
+        state = self.with_added_secrets(state)
         self.assertEqual(self.release.lasting_state(), state)
-        for option in ("--set=storage.groups=null,storage.size=10Gi", "--set=storage.size=null"):
-            self.release.helm("upgrade", NAME, CHART, "--reuse-values", option, f"--kube-as-user={DEPLOYER}")
-        self.release.upgrade()
+        self.release.deploy("upgrade", GLOBAL_CLASS)
         self.assertEqual(self.release.lasting_state(), state)
         self.assertEqual(self.sizes(), {"10Gi"})
         self.assertIn("room for about 19 GiB", run(*self.release.helm_command("get", "notes", NAME)))

@@ -7,7 +7,7 @@ meta:
   settings:
     meta: {election_timeout_ms: 1s, log_bytes: 1073741824}
     cluster: {away_grace: 30m}
-    backup: {url: /backup, interval: 1m}
+    backup: {interval: 1m}
   extraVolumes: [{name: backup, persistentVolumeClaim: {claimName: shared-backup}}]
   extraVolumeMounts: [{name: backup, mountPath: /backup}]
 storage:
