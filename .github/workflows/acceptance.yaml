@@ -25,15 +25,15 @@ jobs:
     steps:
       # Without Git, the checkout would have no commit.
       - run: apt-get update && apt-get install --yes --no-install-recommends bzip2 ca-certificates curl git make
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-          # Some tests read earlier releases.
+          # Some tests read the previous release.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: ./.github/actions/tools
       - run: make acceptance
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: acceptance-logs

@@ -19,7 +19,7 @@ jobs:
     steps:
       # Without Git, the checkout would have no commit.
       - run: apt-get update && apt-get install --yes --no-install-recommends bzip2 ca-certificates curl git make
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -28,7 +28,7 @@ jobs:
         env:
           CAIRN_TAG: ${{ github.ref_name }}
           CAIRN_MAINTAINER: ${{ vars.CAIRN_MAINTAINER }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: cairn-${{ github.ref_name }}
           path: target/dist

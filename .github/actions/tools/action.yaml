@@ -4,7 +4,7 @@ description: Installs the tools of docs/development/contributing.md that Debian 
 runs:
   using: composite
   steps:
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         micromamba-binary-path: /usr/local/bin/micromamba
         init-shell: none
@@ -22,14 +22,14 @@ runs:
           printf '#!/bin/sh\nexec /opt/gcc/bin/x86_64-conda-linux-gnu-%s --sysroot=/ "$@"\n' "$name" >"/usr/local/bin/$name"
           chmod +x "/usr/local/bin/$name"
         done
-    - uses: actions/setup-go@v6
+    - uses: actions/setup-go@v7
       with:
         go-version: "1.27"
         cache: false
-    - uses: actions/setup-node@v6
+    - uses: actions/setup-node@v7
       with:
         node-version: 26
-    - uses: actions/setup-java@v5
+    - uses: actions/setup-java@v6
       with:
         distribution: temurin
         java-version: 25
