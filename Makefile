@@ -25,7 +25,7 @@ endif
 # The targets for daily work share a quick build, and all others use the release build. BUILD_PROFILE=release on the
 # command line gives every target the release build.
 export BUILD_PROFILE := release
-run test test-rest check lint fmt docs sim upgrade-test: export BUILD_PROFILE := quick
+setup run test test-rest check lint fmt docs sim upgrade-test: export BUILD_PROFILE := quick
 ifneq ($(BUILD_PROFILE),release)
 $(error BUILD_PROFILE can only be set to release)
 endif
@@ -54,7 +54,7 @@ if ! [ "$$BUILT/cairn" -ef $(SERVER) ]; then ln -sf "$$(realpath "$$BUILT/cairn"
 endef
 
 .DEFAULT_GOAL := help
-.PHONY: help help-all setup setup-test build install uninstall run test test-rest bench races endurance fuzz conformance model clients fmt lint deny
+.PHONY: help help-all setup setup-release setup-test build install uninstall run test test-rest bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: check cluster-test topologies docs book testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
 .PHONY: active-storage faults profile scale vault-test targets-test services-test minio-test import-test website-test console-test suites
 .PHONY: monitoring-test release release-test platform-test small-machine-test sim sim-planted clumsy doors acceptance
@@ -74,12 +74,12 @@ run: ### start a quick build: S3 on :9000, console :9001 (DATA= ARGS=)
 	$(BUILD_SERVER)
 	$(SERVER) dev $(ARGS) $(DATA)
 
-test: ### run the first tier of tests: crates, S3, one server, 3 clusters
+test: ### run the first tier of tests: crates, S3, released data
 	$(ANNOUNCE_QUICK)
 	@.ci/phase set-up .ci/setup test
 	@.ci/test first
 
-test-rest: ### run the second tier: other clusters, the model, the browser
+test-rest: ### run the second tier: servers, clusters, the model, the browser
 	$(ANNOUNCE_QUICK)
 	@.ci/phase set-up .ci/setup test-rest
 	@.ci/test rest
@@ -105,7 +105,11 @@ sim: ### simulate clusters with faults (SEED= SEEDS=100 ARGS=--help)
 	@.ci/setup
 	$(call RUN,cairn-sim) $(if $(SEED),--seed $(SEED)) $(if $(SEEDS),--seeds $(SEEDS)) $(ARGS)
 
-setup: ## install what the release build needs: packages, Rust, an optimized RocksDB
+setup: ### prepare the checkout for plain Cargo and for editors
+	@.ci/setup
+	@.ci/setup test
+
+setup-release: ## install what the release build needs: packages, Rust, an optimized RocksDB
 	@.ci/setup
 
 setup-test: ## also install what tests and lints need: AWS CLI, rclone, boto3, NumPy, ruff, Chromium, Node.js, Go
@@ -156,7 +160,7 @@ profile: $(BUILD_UNLESS_GIVEN) ## print where a server spends its CPU time (WORK
 	$(if $(findstring --warp,$(ARGS)),,$(CARGO) build --release $$LOCKED --workspace --bin cairn-bench)
 	$(TEST_AS_ROOT) tests/bench/tools/profile $(or $(WORK),put-64m) $(ARGS)
 
-scale: setup $(BUILD_UNLESS_GIVEN) ## as root, measure distances, limits on many cores, hard disks, a large cluster and a large bucket; takes hours (ARGS='ceilings|disks|cluster|bucket|rows --help')
+scale: setup-release $(BUILD_UNLESS_GIVEN) ## as root, measure distances, limits on many cores, hard disks, a large cluster and a large bucket; takes hours (ARGS='ceilings|disks|cluster|bucket|rows --help')
 ifeq ($(ARGS),)
 	code=0; for name in ceilings disks cluster rows bucket; do $(MAKE) scale ARGS=$$name || code=1; done; exit $$code
 else ifeq ($(firstword $(ARGS)),ceilings)
@@ -173,10 +177,10 @@ endif
 small-machine-test: setup-test $(BUILD_UNLESS_GIVEN) ## as root, load one server that has 512 MiB and one core
 	$(TEST_AS_ROOT) PYTHONPATH=tests/harness:tests/faults "$$CAIRN_TEST_PYTHON" -B tests/scale/small_machine.py
 
-races: setup $(BUILD_UNLESS_GIVEN) ## test concurrent clients that write the same key of a cluster (ROUNDS=1000)
+races: setup-release $(BUILD_UNLESS_GIVEN) ## test concurrent clients that write the same key of a cluster (ROUNDS=1000)
 	export CAIRN_TEST_FULL=1 CAIRN_TEST_ROUNDS=$(or $(ROUNDS),1000); $(CARGO) test --release $$LOCKED --workspace --test cluster races -- --nocapture
 
-endurance: setup $(BUILD_UNLESS_GIVEN) ## as root, run the tests that need minutes or gigabytes: power cuts, pauses, 5 GiB, 200,000 objects (ARGS=test name)
+endurance: setup-release $(BUILD_UNLESS_GIVEN) ## as root, run the tests that need minutes or gigabytes: power cuts, pauses, 5 GiB, 200,000 objects (ARGS=test name)
 	export CAIRN_TEST_FULL=1; $(CARGO) test --release $$LOCKED --workspace --no-fail-fast --test cluster --test dev -- --ignored --test-threads 1 --nocapture $(ARGS)
 
 faults: setup-test $(BUILD_UNLESS_GIVEN) ## as root, inject faults into clusters under load (ARGS=--help)
@@ -190,14 +194,14 @@ doors: $(BUILD_UNLESS_GIVEN) ## try every way to the data against the three rule
 	@.ci/setup doors
 	. .ci/environment && "$$CAIRN_TEST_PYTHON" tests/doors/run $(ARGS)
 
-sim-planted: setup ## plant faults in a copy of the code, and test that the simulation finds each (ARGS=names)
+sim-planted: setup-release ## plant faults in a copy of the code, and test that the simulation finds each (ARGS=names)
 	@.ci/setup sim-planted
 	tests/simulation/planted $(ARGS)
 
-fuzz: setup ## fuzz the parsers and decoders; installs a nightly Rust and cargo-fuzz (TARGET=all SECONDS=60)
+fuzz: setup-release ## fuzz the parsers and decoders; installs a nightly Rust and cargo-fuzz (TARGET=all SECONDS=60)
 	. .ci/environment; tests/fuzz/run $(or $(TARGET),all) $(or $(SECONDS),60)
 
-conformance: setup $(BUILD_UNLESS_GIVEN) ## run the S3 tests (ARGS=test name), against another server if CAIRN_TEST_ENDPOINT is set; or the Ceph suite (SUITE=checkout of ceph/s3-tests)
+conformance: setup-release $(BUILD_UNLESS_GIVEN) ## run the S3 tests (ARGS=test name), against another server if CAIRN_TEST_ENDPOINT is set; or the Ceph suite (SUITE=checkout of ceph/s3-tests)
 ifdef SUITE
 	. .ci/environment; tests/conformance/s3-tests --suite $(SUITE) $(ARGS)
 	$(if $(findstring --output,$(ARGS)),,$(XTASK) docs)
@@ -205,10 +209,10 @@ else
 	$(CARGO) test --release $$LOCKED --workspace --test conformance -- $(ARGS)
 endif
 
-model: setup $(BUILD_UNLESS_GIVEN) ## compare random calls through two gateways of a cluster with a model of S3 (STEPS=100000 SEED= ARGS=--help)
+model: setup-release $(BUILD_UNLESS_GIVEN) ## compare random calls through two gateways of a cluster with a model of S3 (STEPS=100000 SEED= ARGS=--help)
 	$(call RUN,cairn-model-tests) --steps $(STEPS) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
-clients: setup $(BUILD_UNLESS_GIVEN) ## test common S3 clients, installed from their registries (ARGS=client names)
+clients: setup-release $(BUILD_UNLESS_GIVEN) ## test common S3 clients, installed from their registries (ARGS=client names)
 	@.ci/setup clients
 	. .ci/environment; tests/interop/clients/run $(ARGS)
 
@@ -240,7 +244,7 @@ package-test: package ## test both in a container; with CARGO_INSTALL=1 also `ca
 	$(AS_ROOT) tests/deploy/container/package.py
 	. .ci/environment; tests/deploy/container/cargo_install.py MissingTools $(if $(CARGO_INSTALL),FullBuild)
 
-release: $(if $(CAIRN_BINARIES),,setup) ## build packages, image and chart for x86-64 and arm64 in target/dist; publishes nothing (CAIRN_BINARIES=)
+release: $(if $(CAIRN_BINARIES),,setup-release) ## build packages, image and chart for x86-64 and arm64 in target/dist; publishes nothing (CAIRN_BINARIES=)
 	@.ci/setup release
 	deploy/release/build
 	@echo 'Before you publish these files, `make acceptance` must pass on this commit.'
@@ -277,7 +281,7 @@ manual-test: $(BUILD_UNLESS_GIVEN) ## run the shell examples of the manual's mai
 	$(TEST_AS_ROOT) tests/deploy/manual/run $(ARGS)
 
 # Earlier releases are always compiled like the quick build, and need its RocksDB.
-upgrade-test: ## run the S3 tests and the manual of the last two releases, and upgrade clusters under load (ARGS='s3 manual', or --help)
+upgrade-test: ## run the S3 tests and the manual of the previous release, and upgrade clusters under load (ARGS='s3 manual', or --help)
 	$(if $(CAIRN_BIN),,$(BUILD_SERVER))
 	@BUILD_PROFILE=quick .ci/setup upgrade-test
 	. .ci/environment; "$$CAIRN_TEST_PYTHON" tests/released/upgrade/run $(ARGS)

@@ -76,7 +76,7 @@ pub struct Server {
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The binary does not exist.
-    #[error("no server binary at {0}: build it (make build) or set CAIRN_BIN")]
+    #[error("no server binary at {0}: run `cargo build --bin cairn`, or set CAIRN_BIN")]
     NoBinary(PathBuf),
     /// The process could not be started.
     #[error("start the server through setpriv: {0}")]

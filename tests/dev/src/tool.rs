@@ -67,18 +67,19 @@ pub fn run(program: &Path, configure: impl FnOnce(&mut Command), timeout: Durati
 #[track_caller]
 pub fn python() -> PathBuf {
     let given = std::env::var_os("CAIRN_TEST_PYTHON").map(PathBuf::from);
-    let path = given.unwrap_or_else(|| {
-        let home = std::env::var_os("HOME").map_or_else(|| "/root".into(), PathBuf::from);
-        let cache = std::env::var_os("CAIRN_CACHE").map(PathBuf::from);
-        let cache = cache.unwrap_or_else(|| home.join(".cache/cairn"));
-        cache.join("venv/bin/python")
-    });
+    let path = given.unwrap_or_else(|| cache().join("venv/bin/python"));
     assert!(
         path.is_file(),
-        "no Python with boto3 at {}: run `.ci/setup test`, or set CAIRN_TEST_PYTHON",
+        "no Python with boto3 at {}: run `make setup`, or set CAIRN_TEST_PYTHON",
         path.display()
     );
     path
+}
+
+/// Returns the directory in which `make setup` installs the tools.
+pub fn cache() -> PathBuf {
+    let home = std::env::var_os("HOME").map_or_else(|| "/root".into(), PathBuf::from);
+    std::env::var_os("CAIRN_CACHE").map_or_else(|| home.join(".cache/cairn"), PathBuf::from)
 }
 
 /// Reads a pipe to its end.

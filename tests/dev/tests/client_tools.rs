@@ -104,10 +104,11 @@ impl ToolFixture {
 #[track_caller]
 fn installed(name: &str) -> PathBuf {
     let paths = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&paths)
+    let found = std::iter::once(tool::cache().join("awscli/bin"))
+        .chain(std::env::split_paths(&paths))
         .map(|directory| directory.join(name))
         .find(|candidate| candidate.is_file());
-    found.unwrap_or_else(|| panic!("{name} is not installed: run `.ci/setup test`"))
+    found.unwrap_or_else(|| panic!("{name} is not installed: run `make setup`"))
 }
 
 /// Creates a file tree with the sources of this package, and with empty files, large files and unusual names.
