@@ -20,8 +20,11 @@ use crate::fixture::{
 };
 use crate::traffic::{Mix, Traffic};
 
-/// Settings for frequent snapshots and a short log, so that a node that was unavailable needs a snapshot.
-const SETTINGS: [&str; 6] = [
+/// Settings for frequent snapshots and a short log, so that a node that was unavailable needs a snapshot. The objects
+/// fill the cache and the write buffers beforehand, so the writes during a slow transfer add nothing to the memory.
+const SETTINGS: [&str; 8] = [
+    "--set",
+    "meta.memory_bytes=67108864",
     "--set",
     "meta.snapshot_entries=100",
     "--set",

@@ -119,14 +119,16 @@ impl Traffic {
         self.shared.done.load(Ordering::Relaxed)
     }
 
-    /// Waits until `count` more operations are acknowledged. Returns the time until the first of them.
+    /// Waits until `count` more operations are acknowledged, and fails only if there is no progress. Returns the time
+    /// until the first of them.
     #[track_caller]
     pub(crate) fn wait_for_operations(&self, count: u64) -> Duration {
         let started = Instant::now();
         let from = self.done();
-        let first = wait::until(TIMEOUT, || self.done() > from);
+        let reaches = |number| wait::until(TIMEOUT, || self.done() >= from + number);
+        let first = reaches(1);
         let latency = started.elapsed();
-        let served = first && wait::until(TIMEOUT, || self.done() >= from + count);
+        let served = first && (2..=count).all(reaches);
         let failures = self.shared.failures.lock().unwrap().clone();
         assert!(
             served,
