@@ -49,6 +49,7 @@ fn mistakes_in_yaml_name_line_and_remedy_but_no_value() {
         ("{\n// canary\n\"a\": 1}", 2, "a comment begins with #"),
         ("a: 1\na: canary", 2, "twice"),
         ("a: 1\n---\nb: canary", 3, "second YAML document"),
+        ("--- &canary\n---\nb: *canary", 3, "unknown anchor"),
         ("a: &a [*a]", 1, "contains the alias"),
     ] {
         let Mistake { position, reason } = mistake(text);
