@@ -13,10 +13,6 @@ use crate::{Config, LogOutputName, RootKeys, Toggle};
 const LOOPBACK_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 
 section! {
-    #[expect(
-        clippy::struct_excessive_bools,
-        reason = "each field is an independent setting"
-    )]
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default)]
     pub struct DevSection {

@@ -5,9 +5,7 @@ use std::path::Path;
 
 use cairn_runtime::text;
 
-use crate::alerts::WEBHOOKS;
 use crate::aliases::variables_file;
-use crate::federation::OIDC;
 use crate::load::{Assignment, SettingOrigin};
 use crate::named::{FAMILIES, NamedAssignment, NamedSetting};
 use crate::settings::{RawValue, SETTINGS, Setting};

@@ -31,7 +31,6 @@ section! {
     /// The section `[s3]`: listener and behaviour of the S3 API.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default)]
-    #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
     pub struct S3Section {
         /// Address on which the S3 API listens.
         #[setting(Node, Public)]
