@@ -19,6 +19,7 @@ use std::sync::Arc;
 use cairn_admin_api::ChangeError;
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityService};
 use cairn_master_key::{ClusterKeyList, MasterKeys};
+use cairn_runtime::command_line_note::CommandLineNote;
 use cairn_runtime::printable::{HELP_NAME_RULE, requests_help};
 use cairn_types::account::{Account, CanonicalId};
 use cairn_types::namespace::AccountMutation;
@@ -145,7 +146,8 @@ impl Users {
                 && let Some(inheritance) = self.inheritance(&directory, &id).await
             {
                 return Err(ChangeError::refused(format!(
-                    "{inheritance}. Choose another id [command line: add --inherit if it is the same holder]"
+                    "{inheritance}. Choose another id{note}",
+                    note = CommandLineNote("add --inherit if it is the same holder")
                 )));
             }
             let put_key = self.sealed_key(identities, &id, &key_pair).await?;
@@ -223,7 +225,7 @@ impl Users {
         Box::pin(async move {
             let id = &self.subject.find(directory, name)?.id;
             let references = self.references(id).await;
-            let retires = references.is_some() && self.can_retire().await?;
+            let retires = references.is_some();
             let deleting = self.service.change_without_barrier(|transaction| {
                 transaction.change_account(AccountMutation::Delete { id: id.clone() })?;
                 if retires {

@@ -8,6 +8,7 @@ use cairn_admin_api::{ChangeError, ErrorCode};
 use cairn_cluster_client::QueryError;
 use cairn_gateway::ApiError;
 use cairn_identity::IdentityError;
+use cairn_runtime::command_line_note::without_notes;
 use cairn_s3_client::{Cause, PresignError, Response};
 use http::StatusCode;
 
@@ -16,9 +17,6 @@ use crate::response::header_text;
 use crate::{Document, documents, text};
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Start of a note in brackets, in which a message names the options or the command for its remedy.
-const COMMAND_LINE_NOTE: &str = " [command line: ";
 
 documents! {
     /// Error response of IAM, STS or SNS.
@@ -44,6 +42,8 @@ enum Detail {
     Denial(String),
     /// Consequences for which the admin API needs a yes.
     Consequences(Vec<String>),
+    /// Quota of IAM that the request would exceed, as `NAME=LIMIT`.
+    Quota(String),
     Question(Question),
 }
 
@@ -148,8 +148,10 @@ impl PageError {
             .chain(details)
             .map(sentence)
             .collect();
+        let quota = header_text(&response.headers, "x-cairn-quota");
         let error = Self {
             code: error.Code,
+            detail: quota.map(|quota| Box::new(Detail::Quota(quota.to_owned()))),
             ..Self::new(status, sentences.join(" "))
         };
         if response.headers.contains_key("x-cairn-denied-by") {
@@ -226,6 +228,14 @@ impl PageError {
     pub(crate) fn denial_reason(&self) -> Option<&str> {
         match self.detail.as_deref()? {
             Detail::Denial(reason) => Some(reason),
+            _ => None,
+        }
+    }
+
+    /// Returns the name and the limit of the quota of IAM that the request would exceed.
+    pub(crate) fn quota(&self) -> Option<(&str, &str)> {
+        match self.detail.as_deref()? {
+            Detail::Quota(quota) => quota.split_once('='),
             _ => None,
         }
     }
@@ -345,13 +355,7 @@ pub(crate) fn sentence(message: &str) -> String {
 /// Turns a line of the admin API into a sentence, without its notes for the command line. Backticks enclose the
 /// commands that are left.
 pub(crate) fn admin_prose(line: &str) -> String {
-    let mut line = in_words(line);
-    while let Some((before, rest)) = line.split_once(COMMAND_LINE_NOTE)
-        && let Some((_, after)) = rest.split_once(']')
-    {
-        line = format!("{before}{after}");
-    }
-    sentence(&line)
+    sentence(&without_notes(&in_words(line)))
 }
 
 /// Like `admin_prose`, but returns plain text, with quotes in place of the backticks.

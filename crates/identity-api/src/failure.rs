@@ -23,7 +23,10 @@ impl From<IdentityError> for QueryError {
             IdentityError::NameTaken { .. }
             | IdentityError::KeyTaken(_)
             | IdentityError::AliasTaken(_) => ErrorCode::EntityAlreadyExists,
-            IdentityError::LimitExceeded { .. } => ErrorCode::LimitExceeded,
+            IdentityError::LimitExceeded { quota, limit } => {
+                let message = sentence(&error.to_string());
+                return Self::new(ErrorCode::LimitExceeded, message).with_quota(quota, *limit);
+            }
             IdentityError::SessionRefused => ErrorCode::AccessDenied,
             IdentityError::Unmodifiable(_) => ErrorCode::UnmodifiableEntity,
             IdentityError::InvalidTerms(_) => ErrorCode::ValidationError,
@@ -67,7 +70,6 @@ impl From<LookupError> for QueryError {
 
 fn code_of_refusal(refusal: &Refusal) -> ErrorCode {
     match refusal {
-        Refusal::UpgradeIncomplete => ErrorCode::NotImplemented,
         Refusal::Account(AccountRefusal::OwnsBuckets) => ErrorCode::DeleteConflict,
         Refusal::Account(AccountRefusal::Limit | AccountRefusal::RecordsFull) => {
             ErrorCode::LimitExceeded

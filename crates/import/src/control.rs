@@ -9,6 +9,7 @@ mod transition;
 
 use std::collections::BTreeSet;
 
+use cairn_runtime::command_line_note::CommandLineNote;
 use cairn_s3::compatibility::Compatibility;
 use cairn_s3_client::{Client, Request, promptly};
 use cairn_types::name::BucketName;
@@ -214,9 +215,7 @@ impl Control {
                 refuse("the source is this cluster itself: give the URL of the other server")
             }
             Err(error) if error.rejection().is_none() => {
-                // The client's remedy for an untrusted certificate names a setting, which an import does not have.
-                let option = "the trusted certificates [command line: --ca-file]";
-                refuse(&format!("cannot reach the source: {error}").replace("ca_file", option))
+                refuse(&format!("cannot reach the source: {error}"))
             }
             // An import needs no permission to read these documents.
             _ => Ok(()),
@@ -376,10 +375,12 @@ impl Control {
         match (action, job.phase) {
             (Action::Switch { is_forced }, Phase::Copying) => {
                 if !is_forced && status.pass_with_problems().is_some() {
-                    return refuse(
-                        "some versions cannot be copied: solve their problems and compare again, or switch in spite of them \
-                         [command line: `cairn admin import status` lists them; run `compare`, or add --force]",
-                    );
+                    return refuse(&format!(
+                        "some versions cannot be copied: solve their problems and compare again, or switch in spite of them{note}",
+                        note = CommandLineNote(
+                            "`cairn admin import status` lists them; run `compare`, or add --force"
+                        )
+                    ));
                 }
                 let server = secret::connect(keys, &job.source).await?;
                 settings::apply(engine, &self.local, &server, bucket, Stage::Switch)

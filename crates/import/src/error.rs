@@ -4,6 +4,7 @@ use std::io;
 
 use cairn_cluster_client::{MutateError, QueryError};
 use cairn_engine::StageError;
+use cairn_runtime::command_line_note::CommandLineNote;
 use cairn_runtime::error_chain;
 use cairn_s3_client::{Error as RequestError, Rejection};
 use cairn_types::namespace::Refusal;
@@ -100,15 +101,14 @@ impl From<RequestError> for ImportError {
         let text = plain(&error_chain(&error));
         if let Some(region) = error.rejection().and_then(Rejection::region) {
             Self::Refused(format!(
-                "the bucket is in the region {region:.64}: import it with that region and its URL \
-                 [command line: --region {region:.64}]"
+                "the bucket is in the region {region:.64}: import it with that region and its URL{note}",
+                note = CommandLineNote(format_args!("--region {region:.64}"))
             ))
         } else if has_code(&error, ENDED_SESSION) {
-            Self::Unavailable(
-                "the temporary keys for the source have expired: start the import again with new ones \
-                 [command line: repeat your `cairn admin import start`]"
-                    .to_owned(),
-            )
+            Self::Unavailable(format!(
+                "the temporary keys for the source have expired: start the import again with new ones{note}",
+                note = CommandLineNote("repeat your `cairn admin import start`")
+            ))
         } else if is_temporary(&error) {
             Self::Unavailable(format!("the source is unavailable: {text}"))
         } else {

@@ -3,6 +3,7 @@
 use cairn_cluster_client::QueryError;
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_engine::Engine;
+use cairn_runtime::command_line_note::CommandLineNote;
 use cairn_s3_client::{Client, Request};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::Refusal;
@@ -96,10 +97,9 @@ async fn examine(
         && plan.obstacles.is_empty()
     {
         plan.notes.push(format!(
-            "import: it runs already, from {}; a start replaces its keys and the named limits, and another URL must be confirmed \
-             [command line: --change-url]",
-            job.source.url
-        ));
+            "import: it runs already, from {}; a start replaces its keys and the named limits, and another URL must be confirmed{note}",
+            job.source.url,
+note = CommandLineNote("--change-url")));
     }
     Ok(plan)
 }

@@ -6,6 +6,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use cairn_runtime::command_line_note::CommandLineNote;
 use serde::{Deserialize, Serialize};
 
 use crate::Pass;
@@ -84,10 +85,14 @@ impl HeldRemoval {
         };
         format!(
             "the source lacks {} of {} copied versions{earlier}, so Cairn keeps and serves the copies: if the source \
-             has lost its disks, bring them back or keep the copies \
-             [command line: `cairn admin import refuse-removal {bucket}`]; if the versions \
-             were deleted on purpose, remove the copies [command line: `cairn admin import confirm-removal {bucket}`]",
-            self.versions, self.of
+             has lost its disks, bring them back or keep the copies{to_keep}; if the versions \
+             were deleted on purpose, remove the copies{to_remove}",
+            self.versions,
+            self.of,
+            to_keep = CommandLineNote(format_args!("`cairn admin import refuse-removal {bucket}`")),
+            to_remove = CommandLineNote(format_args!(
+                "`cairn admin import confirm-removal {bucket}`"
+            ))
         )
     }
 }

@@ -35,7 +35,7 @@ use read::SourceSettings;
 pub use traits::SourceTraits;
 use translation::Translation;
 
-/// Words in the note about a setting that waits for [`Stage::End`].
+/// Words in the note about a setting that waits for [`Stage::End`]. Jobs store them, so they must not change.
 pub(crate) const HELD_BACK: &str = "held back until the import is finished";
 
 /// Result of a stage.

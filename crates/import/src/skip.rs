@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use cairn_runtime::command_line_note::CommandLineNote;
 use serde::{Deserialize, Serialize};
 
 /// Names that an import passes over. They are stored with its source.
@@ -85,8 +86,11 @@ impl Skip {
     /// Returns the instruction for passing over this. A new command would lack the buckets and limits of the first one.
     pub(crate) fn advice(self) -> String {
         format!(
-            "start the import again, and pass over {} [command line: add {self} to your `cairn admin import start`]",
-            self.name()
+            "start the import again, and pass over {}{note}",
+            self.name(),
+            note = CommandLineNote(format_args!(
+                "add {self} to your `cairn admin import start`"
+            ))
         )
     }
 }

@@ -31,7 +31,7 @@ use std::io;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Backoff, Metrics, Mutex, Tasks, millis};
 use cairn_types::id::{GroupId, NodeId};
@@ -222,6 +222,7 @@ impl Backup {
             held_bytes,
             max_held_bytes,
             is_hold_full: held_bytes > max_held_bytes,
+            is_diverged: status.is_diverged && !status.log_error.is_empty(),
             ..status
         })
     }
@@ -353,28 +354,31 @@ impl BackupProgress {
 /// Copies the position of the stream from the writer whenever this node has entries beyond it, forever. Any node may
 /// have to continue the stream.
 async fn follow_writer(node: Arc<Node>, backup: Arc<Backup>) {
-    let mut job = Job::new(
+    let job = Job::new(
         "follow the metadata backup",
         Interval::Beat(PEER_INTERVAL),
         NoGroups,
         DiskNeed::None,
     )
     .at_once();
-    loop {
-        let _run = job.due().await;
-        let leader = node.root().and_then(|root| root.leader());
-        let has_unshipped = (node.groups().iter())
-            .any(|group| group.tables().applied_index() >= backup.first_unshipped(group.id()));
-        if let Some(leader) = leader.filter(|leader| has_unshipped && *leader != node.id())
-            && let Some(status) = status_of(&node, leader).await
-            && !status.shipped_lens.is_empty()
-        {
-            backup.progress().status.shipped_lens = status.shipped_lens;
-        }
-        if node.is_idle() {
-            job.wait_next(Interval::ScaledBeat(IDLE_PEER_INTERVAL));
-        }
-    }
+    job.repeat((node, backup), |(node, backup), run| {
+        Box::pin(async move {
+            let leader = node.root().and_then(|root| root.leader());
+            let has_unshipped = (node.groups().iter())
+                .any(|group| group.tables().applied_index() >= backup.first_unshipped(group.id()));
+            if let Some(leader) = leader.filter(|leader| has_unshipped && *leader != node.id())
+                && let Some(status) = status_of(node, leader).await
+                && !status.shipped_lens.is_empty()
+            {
+                backup.progress().status.shipped_lens = status.shipped_lens;
+            }
+            if node.is_idle() {
+                run.wait_next(Interval::ScaledBeat(IDLE_PEER_INTERVAL));
+            }
+            Ok(Outcome::Done)
+        })
+    })
+    .await;
 }
 
 /// Returns the wait until the next check whether work is due.

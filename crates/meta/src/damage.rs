@@ -57,7 +57,8 @@ pub fn set_aside(dir: &Path) -> io::Result<PathBuf> {
     Ok(aside)
 }
 
-/// Takes the lock that RocksDB holds on the node's database, if there is a database.
+/// Takes the lock that RocksDB holds on the node's database, if there is a database. The error has the kind
+/// `ResourceBusy` if another process holds the lock.
 pub(crate) fn lock(dir: &Path) -> io::Result<Option<File>> {
     let file = match File::options()
         .write(true)
@@ -66,8 +67,14 @@ pub(crate) fn lock(dir: &Path) -> io::Result<Option<File>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         opened => opened?,
     };
-    rustix::fs::fcntl_lock(&file, rustix::fs::FlockOperation::NonBlockingLockExclusive)
-        .map_err(|_| io::Error::other("the directory is in use by another process"))?;
+    rustix::fs::fcntl_lock(&file, rustix::fs::FlockOperation::NonBlockingLockExclusive).map_err(
+        |_| {
+            io::Error::new(
+                io::ErrorKind::ResourceBusy,
+                "the directory is in use by another process",
+            )
+        },
+    )?;
     Ok(Some(file))
 }
 

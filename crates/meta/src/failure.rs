@@ -9,12 +9,13 @@ use tokio::sync::watch;
 pub struct Failure {
     /// The failed operation and its cause, on one line.
     pub reason: String,
+    is_damage: bool,
 }
 
 impl Failure {
     /// Whether stored data is damaged, so that the node needs to be replaced or salvaged.
-    pub fn is_damage(&self) -> bool {
-        crate::damage::is_corruption(&self.reason)
+    pub const fn is_damage(&self) -> bool {
+        self.is_damage
     }
 }
 
@@ -34,10 +35,21 @@ impl FailureCell {
 
     /// Reports a failure. Later ones are ignored, because they are probably consequences of the first.
     pub(crate) fn report(&self, reason: String) {
+        let is_damage = crate::damage::is_corruption(&reason);
+        self.set_if_first(Failure { reason, is_damage });
+    }
+
+    /// Like `report`, for damage that Cairn's own checks have found.
+    pub(crate) fn report_damage(&self, reason: String) {
+        let is_damage = true;
+        self.set_if_first(Failure { reason, is_damage });
+    }
+
+    fn set_if_first(&self, failure: Failure) {
         self.first.send_if_modified(|first| {
             let is_first = first.is_none();
             if is_first {
-                *first = Some(Failure { reason });
+                *first = Some(failure);
             }
             is_first
         });

@@ -11,7 +11,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Tasks, error_chain, threads};
 use cairn_types::cluster::Controls;
@@ -58,7 +58,7 @@ pub(crate) fn start(node: &Arc<Node>, period: Duration, tasks: &Tasks, metrics: 
     if node.space().is_in_memory() {
         return;
     }
-    let mut scrubber = Scrubber {
+    let scrubber = Scrubber {
         position: ScrubPosition::read(node.dir(), node.id()),
         node: Arc::clone(node),
         tasks: tasks.clone(),
@@ -68,24 +68,25 @@ pub(crate) fn start(node: &Arc<Node>, period: Duration, tasks: &Tasks, metrics: 
     };
     scrubber.publish();
     tasks.spawn_essential("meta scrub", async move {
-        let mut job = Job::new(
+        let job = Job::new(
             "scrub the metadata",
             Interval::Beat(CHECK_INTERVAL),
             NoGroups,
             DiskNeed::KeptAwake,
         )
-        .with_retry_delay(RETRY_INTERVAL);
-        loop {
-            let mut run = job.due().await;
-            match run.perform(scrubber.advance()).await {
-                Ok(true) => {}
-                Ok(false) => run.stand_by(),
-                Err(error) => {
-                    let error = error_chain(&error);
-                    tracing::warn!(%error, "failed to scrub the metadata; retrying");
-                }
-            }
-        }
+        .with_retry_delay(RETRY_INTERVAL)
+        .with_warning("failed to scrub the metadata; retrying");
+        job.repeat(scrubber, |scrubber, _| {
+            Box::pin(async move {
+                let has_worked = scrubber.advance().await?;
+                Ok(if has_worked {
+                    Outcome::Done
+                } else {
+                    Outcome::StandBy
+                })
+            })
+        })
+        .await;
     });
 }
 
@@ -283,7 +284,7 @@ async fn report_damage(node: &Node, database: &Database, reason: String) {
         is_spare &= join_all(calls).await.iter().flatten().count() * 2 > voters.len();
     }
     if is_spare {
-        node.failure().report(reason);
+        node.failure().report_damage(reason);
     } else {
         let dir = node.dir().display();
         tracing::error!(%dir, reason, "the metadata is damaged and too few other copies are available to replace it: start the other metadata nodes, then restart this one; without other copies, see `cairn recover --help`");

@@ -5,6 +5,7 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 
+use cairn_runtime::command_line_note::CommandLineNote;
 use cairn_runtime::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -135,7 +136,10 @@ fn with_remedy(error: io::Error) -> io::Error {
     match error.get_ref().and_then(|cause| cause.downcast_ref()) {
         Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => io::Error::new(
             error.kind(),
-            format!("{error}: put the certificate or its CA into ca_file"),
+            format!(
+                "{error}: add the certificate or its CA to the trusted certificates{}",
+                CommandLineNote("ca_file, or --ca-file where a command has it")
+            ),
         ),
         Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => io::Error::new(
             error.kind(),

@@ -11,6 +11,7 @@
 //! - `clock` provides clocks as values, so that tests can control time.
 //! - `tasks` runs named background tasks that can be stopped and joined.
 //! - `jobs` runs and lists the periodic work of a process.
+//! - `command_line_note` marks the part of a message that the console leaves out.
 //! - `backoff` computes growing pauses between retries.
 //! - `polling` ends the pauses of a process's periodic checks together, so that it wakes less
 //!   often.
@@ -51,6 +52,7 @@ pub mod atomic_file;
 mod backoff;
 pub mod buffer_pool;
 pub mod clock;
+pub mod command_line_note;
 pub mod cpu;
 mod dedicated;
 pub mod disk_sleep;

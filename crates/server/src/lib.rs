@@ -31,7 +31,7 @@ use cairn_cli::manual;
 use cairn_cli::operator::{self, ServerCommands};
 use cairn_config::Role;
 use cairn_single_server::{recover, service, start, test_controls};
-use cairn_startup::restore::with_ca_option;
+use cairn_startup::refusal::RefusalCause;
 use cairn_startup::system::umask;
 
 pub use roles::RoleSetup;
@@ -65,6 +65,7 @@ pub fn run(commit: Option<&str>) -> ExitCode {
     }
     let done = match &arguments.command {
         Command::Dev(dev) => exit(start::dev(dev)),
+        Command::Serve(serve) if serve.for_recovery => exit_with_cause(start::serve(serve)),
         Command::Serve(serve) => exit(start::serve(serve)),
         Command::Gateway(role) => exit(roles::run(Role::Gateway, role.config.as_deref())),
         Command::Meta(role) => exit(roles::run(Role::Meta, role.config.as_deref())),
@@ -75,7 +76,7 @@ pub fn run(commit: Option<&str>) -> ExitCode {
             exit_with(recovered.unwrap_or_else(|error| print_error(&error, arguments.json)))
         }
         Command::Salvage(salvage) => exit(restore::salvage(salvage)),
-        Command::Restore(arguments) => exit(restore::everything(arguments).map_err(with_ca_option)),
+        Command::Restore(arguments) => exit(restore::everything(arguments)),
         Command::Setup(setup) => service::set_up(setup).map(|()| ExitCode::SUCCESS),
         Command::Healthcheck(console) => operator::healthcheck(console),
         Command::Admin(admin) => operator::admin(admin, &SERVER_COMMANDS),
@@ -90,6 +91,17 @@ pub fn run(commit: Option<&str>) -> ExitCode {
 
 fn exit(served: Result<()>) -> ! {
     exit_with(served.map_or_else(|error| print_error(&error, false), |()| 0))
+}
+
+/// Like `exit`, but the code of a refusal is that of its cause.
+fn exit_with_cause(served: Result<()>) -> ! {
+    exit_with(served.map_or_else(
+        |error| {
+            let code = print_error(&error, false);
+            RefusalCause::of(&error).map_or(code, RefusalCause::exit_code)
+        },
+        |()| 0,
+    ))
 }
 
 /// Exits without running the destructors of C++ statics. If a disk is very slow, a thread may still be in

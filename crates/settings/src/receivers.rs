@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use cairn_config::store_wide::{Area, login_name_of, receivers_of};
+use cairn_runtime::command_line_note::CommandLineNote;
 use sha2::{Digest, Sha256};
 
 use crate::record::{Entry, Record};
@@ -110,7 +111,8 @@ impl StraySecret {
             )
         } else {
             format!(
-                "enter {secret} again in the same step, or remove it [command line: `{secret}=-` or `--unset {secret}`]"
+                "enter {secret} again in the same step, or remove it{note}",
+                note = CommandLineNote(format_args!("`{secret}=-` or `--unset {secret}`"))
             )
         };
         format!(

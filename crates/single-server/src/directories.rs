@@ -30,6 +30,7 @@ use anyhow::{Context, Result, bail};
 use cairn_admin_api::Medium;
 use cairn_config::Config;
 use cairn_meta::{LabelError, identify};
+use cairn_startup::refusal::RefusalCause;
 use cairn_startup::system::paths::canonical;
 use cairn_storage::memory::Memory;
 use cairn_types::id::{ClusterId, NodeId};
@@ -120,7 +121,7 @@ impl Directories {
         if let (false, Some(disk)) = (has_metadata, &disk) {
             let missing = self.missing(&BTreeSet::new());
             let missing = missing.map(|missing| format!("or restore {missing}"));
-            bail!(
+            let message = format!(
                 "{} holds a disk of a store, but none of the directories holds its metadata: add {}. If the \
                  metadata is lost, run `cairn recover`",
                 disk.parent().unwrap_or(disk).display(),
@@ -128,6 +129,7 @@ impl Directories {
                     .as_deref()
                     .unwrap_or("the directories that contain `meta`")
             );
+            return Err(RefusalCause::Metadata.error(message));
         }
         self.has_disks = disk.is_some();
         let places: Vec<_> = self.for_metadata().map(Directory::meta_path).collect();

@@ -32,14 +32,15 @@ use cairn_admin::keys::SavedMasterKeys;
 use cairn_backup::points;
 use cairn_cli::arguments::RecoverArguments;
 use cairn_cli::operator::block_on;
-use cairn_startup::restore::{print_list, with_ca_option};
+use cairn_startup::refusal::RefusalCause;
+use cairn_startup::restore::print_list;
 
 use self::choice::{Way, Wishes};
 use self::dialog::{Dialog, Need};
 use self::examination::Examination;
 use self::keys::MasterKeys;
 use self::place::Place;
-use self::private_start::PrivateServer;
+use self::private_start::{PrivateServer, Refusal};
 use self::server::{Activity, Server};
 use self::symptoms::Treatment;
 use crate::service::system;
@@ -56,7 +57,7 @@ pub fn run(arguments: &RecoverArguments) -> Result<u8> {
     );
     let mut dialog = Dialog::new(arguments);
     match Server::find(arguments)? {
-        Some(server) if arguments.list => return list(&server).map(|()| 0).map_err(with_ca_option),
+        Some(server) if arguments.list => return list(&server).map(|()| 0),
         Some(server) => {
             if let Err(error) = recover(&server, &mut dialog) {
                 dialog.print_needs()?;
@@ -138,8 +139,8 @@ fn may_examine(server: &Server<'_>, dialog: &mut Dialog<'_>) -> Result<bool> {
             vec![format!("The service runs, but does not respond: {error:#}")]
         }
         Activity::Serving(status) => {
-            let key_error = status.server.and_then(|own| own.master_key_error);
-            match symptoms::treat(&status.findings, key_error.as_deref(), has_point) {
+            let own = status.server.unwrap_or_default();
+            match symptoms::treat(&status.findings, &own, has_point) {
                 Treatment::Continue => return Ok(false),
                 Treatment::Examine(reasons) => reasons,
                 Treatment::Refuse(reason) => bail!("nothing was changed, because {reason}"),
@@ -193,11 +194,14 @@ fn bring_up(server: &Server<'_>, dialog: &mut Dialog<'_>) -> Result<Option<Priva
         match PrivateServer::start(server, &flags)? {
             Ok(private) => return Ok(Some(private)),
             // The start has found damage that the examination has not.
-            Err(message) if way == Way::Start && choice::blames_metadata(&message) => {
+            Err(Refusal {
+                cause: Some(RefusalCause::Metadata),
+                message,
+            }) if way == Way::Start => {
                 refusal = Some(message);
             }
-            Err(message) => {
-                if choice::blames_master_key(&message) {
+            Err(Refusal { cause, message }) => {
+                if cause == Some(RefusalCause::MasterKey) {
                     dialog.report.needs.push(Need::MasterKey);
                 }
                 bail!("the server does not start: {message}");

@@ -66,8 +66,7 @@ pub fn run(
 async fn list(source: &RestoreSource) -> Result<()> {
     let listing = points::list(&source.store, &source.keys).await?;
     restore::print_list(&listing);
-    let has_histories = listing.lines.iter().any(|line| line.contains("[history "));
-    if has_histories
+    if listing.has_several_histories
         && source.point.is_none()
         && let Ok(point) = source.preview().await
     {
@@ -168,7 +167,6 @@ async fn fill(
     show: fn(&str),
 ) -> Result<u64> {
     let clients = &roles.clients;
-    clients.wait_for_format().await;
     let mut job = clients.restore_job(config, secrets.ring(), &roles.consumer_tasks)?;
     match Box::pin(clients.restored_tiers(config, secrets)).await {
         Ok(tiers) => job.tiers = tiers,

@@ -12,6 +12,7 @@
 //! - `edited_file` notices that the configuration file was edited after the start.
 //! - `context` holds the clock, the metrics and the tasks of the process.
 //! - `keys` loads and saves the files of master keys, and prepares the cluster keys at the start.
+//! - `refusal` marks the refusals of a start on which `cairn recover` acts.
 //! - `certificate` loads TLS certificates, and reloads them when their files change.
 //! - `clients` creates the clients of the other roles and of servers outside the cluster.
 //! - `nodes` registers nodes and their disks in the root group.
@@ -36,6 +37,7 @@ pub mod gateway;
 pub mod keys;
 pub mod monitoring;
 pub mod nodes;
+pub mod refusal;
 pub mod restore;
 pub mod services;
 pub mod settings;

@@ -58,19 +58,6 @@ pub fn source(
     })
 }
 
-/// Rewords the remedies about a private CA, which name a setting, for the commands that have an option instead.
-pub fn with_ca_option(error: anyhow::Error) -> anyhow::Error {
-    let text = format!("{error:#}");
-    let reworded = text
-        .replace("into ca_file", "into a file, and name that with --ca-file")
-        .replace("set backup.ca_file to", "give --ca-file");
-    if reworded == text {
-        error
-    } else {
-        anyhow::Error::msg(reworded)
-    }
-}
-
 /// Prints a line of `cairn restore`.
 pub fn print(line: &str) {
     // The restore goes on even if the output is closed.

@@ -53,6 +53,8 @@ pub struct ServerStatus {
     pub master_key_source: Option<String>,
     /// Reason why a restart would not find the master keys that are in use.
     pub master_key_error: Option<String>,
+    /// Whether the backup on the disks has changes that the metadata has lost.
+    pub is_backup_ahead: bool,
     /// Whether the state directory records which directories are up to date.
     pub has_witness: bool,
     /// Whether the erasure profile is configured, and so does not follow the number of disks.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use cairn_admin_api::{ChangeError, Medium};
 use cairn_cluster_client::shards::{AddDiskError, AddedDisk, NodeDescription};
 use cairn_cluster_client::topology::Layout;
+use cairn_runtime::command_line_note::CommandLineNote;
 use cairn_runtime::threads;
 use cairn_types::cluster::{DiskCondition, DiskHealth, StorageNode};
 use cairn_types::id::DiskId;
@@ -222,7 +223,6 @@ async fn find_node(
     manager: &ClusterManager,
     request: &AddDisk,
 ) -> Result<StorageNode, ChangeError> {
-    manager.require_maintenance().await?;
     let layout = manager.layout().await?;
     let node = match (request.node.as_str(), layout.topology().nodes.as_slice()) {
         ("", [only]) if layout.is_one_server() => only,
@@ -263,7 +263,6 @@ async fn find_replacement(
     manager: &ClusterManager,
     request: ReplaceDisk,
 ) -> Result<(StorageNode, String, DiskId), ChangeError> {
-    manager.require_maintenance().await?;
     let layout = manager.layout().await?;
     let old = find_old_disk(manager, &layout, &request.disk).await?;
     let node = layout.node_of(old);
@@ -285,7 +284,8 @@ async fn find_replacement(
         }
         None => directory_of(old, &description, &layout).ok_or_else(|| {
             ChangeError::Refused(format!(
-                "the directory of disk {old} on {name} is unknown: name the new one [command line: --path]"
+                "the directory of disk {old} on {name} is unknown: name the new one{note}",
+                note = CommandLineNote("--path")
             ))
         })?,
     };
@@ -362,8 +362,9 @@ async fn find_old_disk(
             node.name
         ))),
         _ => Err(ChangeError::NoSuch(format!(
-            "several disks of {} are missing: name one of them, and its new directory [command line: an id from `cairn admin disk list`, and --path]",
-            node.name
+            "several disks of {} are missing: name one of them, and its new directory{note}",
+            node.name,
+            note = CommandLineNote("an id from `cairn admin disk list`, and --path")
         ))),
     }
 }

@@ -44,6 +44,9 @@ pub struct Explanation {
     pub statement: Option<Statement>,
     /// One line that describes the decision for humans.
     pub reason: String,
+    /// Part of `reason` that follows the verdict, such as `bucket policy, statement 1`.
+    #[serde(default)]
+    pub cause: String,
     /// ARN of the caller, or `anonymous`.
     pub principal: String,
     /// Action in its usual spelling.

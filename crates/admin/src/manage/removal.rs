@@ -4,6 +4,7 @@ use cairn_admin_api::ChangeError;
 use cairn_cluster_client::Reports;
 use cairn_cluster_client::reports::Role;
 use cairn_cluster_client::topology::Layout;
+use cairn_runtime::command_line_note::CommandLineNote;
 use cairn_types::cluster::{MetaNode, StorageNode};
 use cairn_types::id::DiskId;
 use cairn_types::namespace::{MaintenanceMutation, RootMutation};
@@ -133,17 +134,14 @@ impl ClusterManager {
     ) -> Result<String, ChangeError> {
         let disks = disks_of(layout.topology(), nodes);
         check_unused(layout, &disks, name, false)?;
-        let next = if self.meta.has_maintenance().await? {
-            self.set_draining(&disks, true).await?;
-            "you can stop it and delete its directories"
-        } else {
-            "stop it, and do not start it again, or it will register again"
-        };
+        self.set_draining(&disks, true).await?;
         for node in nodes {
             self.change(RootMutation::RetireStorage { node: node.id })
                 .await?;
         }
-        Ok(format!("{name} is removed from the cluster: {next}"))
+        Ok(format!(
+            "{name} is removed from the cluster: you can stop it and delete its directories"
+        ))
     }
 }
 
@@ -157,8 +155,9 @@ pub(crate) fn check_unused(
     let used = groups_on(layout, disks).len();
     if used > 0 && !accepts_used {
         return Err(ChangeError::Refused(format!(
-            "cannot remove {subject}: {used} of {} placement groups use the disks: drain them first [command line: add --wait]",
-            layout.topology().placement_groups.len()
+            "cannot remove {subject}: {used} of {} placement groups use the disks: drain them first{note}",
+            layout.topology().placement_groups.len(),
+            note = CommandLineNote("add --wait")
         )));
     }
     Ok(Removal {

@@ -9,6 +9,7 @@ use cairn_engine::{Engine, ObjectMetadata};
 use cairn_import::{Job, Phase};
 use cairn_policy::ownership::Ownership;
 use cairn_policy::public_access::PublicAccessBlock;
+use cairn_runtime::command_line_note::CommandLineNote;
 use cairn_s3::error::S3Error;
 use cairn_s3::xml::encryption::parse_encryption;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;
@@ -261,8 +262,8 @@ pub(super) fn check_writable(plan: &Plan, settings: &BucketSettings) -> Result<(
     let import = Job::of(settings).map_err(ChangeError::refused)?;
     if import.is_some_and(|job| job.phase != Phase::Finished) {
         return Err(ChangeError::Refused(format!(
-            "bucket {name} is being imported: restore into another bucket, or finish the import first \
-             [command line: `cairn admin import finish`]"
+            "bucket {name} is being imported: restore into another bucket, or finish the import first{note}",
+            note = CommandLineNote("`cairn admin import finish`")
         )));
     }
     if plan.has_all_versions && settings.versioning != Some(Versioning::Enabled) {

@@ -6,6 +6,7 @@
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::partial_restore::{Action, Plan, Restore};
 use cairn_admin_api::printable::foreign;
+use cairn_runtime::command_line_note::CommandLineNote;
 use cairn_types::id::{Order, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::WriteCondition;
@@ -20,7 +21,7 @@ use super::saved::Entry;
 
 const OVERTAKEN: &str = "somebody else has changed the object during the restore";
 
-const LOST: &str = "its data is lost, and cannot be repaired in place: choose to overwrite it [command line: --overwrite]";
+const LOST: &str = "its data is lost, and cannot be repaired in place: choose to overwrite it";
 
 /// Parameters that all keys of a step share.
 pub(super) struct KeyRestorer<'a> {
@@ -184,7 +185,9 @@ impl KeyRestorer<'_> {
             match Box::pin(repairing).await? {
                 Condition::Readable => return Ok(None),
                 Condition::Repaired => return Ok(Some(Action::Repair)),
-                Condition::Lost => refusal = skip(LOST.to_owned()),
+                Condition::Lost => {
+                    refusal = skip(format!("{LOST}{}", CommandLineNote("--overwrite")));
+                }
             }
         }
         if !self.restore.overwrites && destination.would_lose(key, present).await? {

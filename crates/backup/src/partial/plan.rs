@@ -5,6 +5,7 @@ use std::time::Duration;
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::partial_restore::{Cursor, Plan, Position, Restore, Step, Totals};
 use cairn_admin_api::units::Time;
+use cairn_runtime::command_line_note::CommandLineNote;
 use cairn_runtime::random;
 use cairn_s3::new_key;
 use cairn_types::settings::{BucketSettings, DocumentKind};
@@ -138,8 +139,9 @@ async fn not_found(site: &Site, point: &SavedPoint, restore: &Restore) -> Change
     };
     match tokio::time::timeout(SEARCH_TIMEOUT, search).await {
         Ok(Some((number, time_ms))) => ChangeError::NoSuch(format!(
-            "{error}, but that of {} has it [command line: add --point {number}]",
-            Time(time_ms)
+            "{error}, but that of {} has it{note}",
+            Time(time_ms),
+            note = CommandLineNote(format_args!("add --point {number}"))
         )),
         _ => error,
     }

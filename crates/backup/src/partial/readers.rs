@@ -11,6 +11,7 @@ use cairn_admin_api::printable::foreign;
 use cairn_admin_api::units::listed;
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_identity::Directory;
+use cairn_runtime::command_line_note::CommandLineNote;
 use cairn_s3::replication::{Configuration, Rule};
 use cairn_s3::xml::replication::parse_replication;
 use cairn_types::encryption::EncryptionMode;
@@ -73,8 +74,9 @@ impl FileCheck {
         }
         Err(Failure::Skip(format!(
             "with its ACL, owner or KMS key, it may become readable for {}: restore to another bucket, or allow new \
-             readers [command line: --to, --allow-new-readers]",
-            listed(&names)
+             readers{note}",
+            listed(&names),
+            note = CommandLineNote("--to, --allow-new-readers")
         )))
     }
 }
@@ -149,7 +151,8 @@ pub(super) async fn check(
     let concern = concerns.join("; ");
     if !restore.allows_new_readers {
         return Err(ChangeError::Refused(format!(
-            "{concern}: restore to another bucket, or allow new readers [command line: --to, --allow-new-readers]"
+            "{concern}: restore to another bucket, or allow new readers{note}",
+            note = CommandLineNote("--to, --allow-new-readers")
         )));
     }
     notes.push(format!("Warning: {concern}."));
@@ -179,7 +182,8 @@ fn other_owner_note(restore: &Restore, owner: &str) -> Result<String, ChangeErro
         let name = &restore.bucket;
         return Err(ChangeError::Refused(format!(
             "bucket {name} now belongs to {owner}, who did not own it in the backup and would get its objects: restore \
-             to another bucket, or allow new readers [command line: name {name} as the destination]"
+             to another bucket, or allow new readers{note}",
+            note = CommandLineNote(format_args!("name {name} as the destination"))
         )));
     }
     Ok(format!(

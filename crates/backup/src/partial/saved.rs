@@ -6,6 +6,7 @@ use cairn_admin_api::ChangeError;
 use cairn_admin_api::partial_restore::Cursor;
 use cairn_admin_api::units::Time;
 use cairn_identity::{Directory, IdentityService};
+use cairn_runtime::command_line_note::CommandLineNote;
 use cairn_types::account::{AccountEntry, CanonicalId};
 use cairn_types::id::{Epoch, GroupId, VersionId};
 use cairn_types::name::{BucketName, ObjectKey};
@@ -102,8 +103,9 @@ impl PointIndex {
         let (&number, archive) = found.ok_or_else(|| {
             ChangeError::NoSuch(match name {
                 Some(name) => format!(
-                    "the backup has no point {name:?} \
-                     [command line: give a number or a time from `cairn admin backup list`]"
+                    "the backup has no point {name:?}{note}",
+                    note =
+                        CommandLineNote("give a number or a time from `cairn admin backup list`")
                 ),
                 None => "the backup has no point yet".to_owned(),
             })

@@ -46,6 +46,8 @@ pub struct PointListing {
     /// One line for each point, oldest first, for standard output. Scripts read the columns: the number, the time,
     /// `server` with the store's id, and the size.
     pub lines: Vec<String>,
+    /// Whether the points are of more than one history.
+    pub has_several_histories: bool,
 }
 
 /// Lists the points of all histories at a place.
@@ -142,7 +144,11 @@ impl Histories {
         }
         lines.sort_by_key(|(number, _)| *number);
         let lines = lines.into_iter().map(|(_, line)| line).collect();
-        Ok(PointListing { notes, lines })
+        Ok(PointListing {
+            notes,
+            lines,
+            has_several_histories: has_several,
+        })
     }
 
     /// Describes the server of a history, and its beginning if the server has several.

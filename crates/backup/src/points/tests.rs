@@ -160,6 +160,7 @@ async fn list_has_one_line_for_each_point_with_its_defects() {
         "{second}"
     );
     assert!(listing.lines[3].ends_with("[history 2]"));
+    assert!(listing.has_several_histories);
     assert!(
         listing.notes.contains("[history 2] Server"),
         "{}",

@@ -161,18 +161,17 @@ impl Call {
                 .find_map(|(parameter, kind)| check_name(kind, self.optional(parameter)?).err());
             return invalid.unwrap_or(error);
         }
-        let message = error.to_string();
-        let words = message.trim_end_matches('.').rsplit_once(": ");
-        match words.filter(|_| error.code() == "LimitExceeded") {
-            Some((quota, limit)) if quota.ends_with("AccessKeysPerUser") => {
-                error.with_message(text::access_keys::too_many(limit))
+        let message = match error.quota() {
+            Some(("AccessKeysPerUser" | "NamedAccessKeysPerUser", limit)) => {
+                text::access_keys::too_many(limit)
             }
             Some((quota, limit))
                 if quota.ends_with("PolicySize") && self.action().starts_with("Put") =>
             {
-                error.with_message(text::policy_editor::inline_too_long(limit))
+                text::policy_editor::inline_too_long(limit)
             }
-            _ => error,
-        }
+            _ => return error,
+        };
+        error.with_message(message)
     }
 }

@@ -129,13 +129,9 @@ async fn explained(context: &Context, question: &Question) -> Result<Answer, Pag
     let command = with_name(command, &question.user)
         .arg(&question.action)
         .arg(&question.resource);
-    let reason = explanation.reason.as_str();
     Ok(Answer {
         is_allowed: explanation.allowed,
-        reason: reason
-            .split_once(": ")
-            .map_or(reason, |(_, cause)| cause)
-            .to_owned(),
+        reason: explanation.cause,
         command,
     })
 }

@@ -48,6 +48,9 @@ impl QueryFailure {
         {
             response.headers_mut().insert(DENIED_BY_HEADER, value);
         }
+        if let Some(Ok(value)) = error.quota().map(HeaderValue::try_from) {
+            response.headers_mut().insert("x-cairn-quota", value);
+        }
         response.map(ResponseBody::full)
     }
 }

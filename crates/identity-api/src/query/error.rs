@@ -81,6 +81,8 @@ pub struct QueryError {
     code: ErrorCode,
     message: Cow<'static, str>,
     denied_by: Option<String>,
+    /// Name and value of the quota that the request would exceed.
+    quota: Option<(&'static str, usize)>,
 }
 
 impl QueryError {
@@ -90,6 +92,7 @@ impl QueryError {
             code,
             message: message.into(),
             denied_by: None,
+            quota: None,
         }
     }
 
@@ -112,6 +115,18 @@ impl QueryError {
     #[must_use]
     pub(crate) fn with_denied_by(self, denied_by: Option<String>) -> Self {
         Self { denied_by, ..self }
+    }
+
+    /// Adds the quota that the request would exceed.
+    #[must_use]
+    pub(crate) fn with_quota(self, name: &'static str, limit: usize) -> Self {
+        let quota = Some((name, limit));
+        Self { quota, ..self }
+    }
+
+    /// Returns `NAME=LIMIT` of an exceeded quota, for the header `x-cairn-quota`, which the gateway adds.
+    pub fn quota(&self) -> Option<String> {
+        self.quota.map(|(name, limit)| format!("{name}={limit}"))
     }
 
     /// Returns the code, which also determines the HTTP status.

@@ -1,5 +1,7 @@
 //! Rules for the changes of a job. Does no I/O.
 
+use cairn_runtime::command_line_note::CommandLineNote;
+
 use super::messages::{Action, ImportStatus, StartRequest};
 use crate::{Comparison, Decision, ImportError, Job, Phase, StoredSource, Throttle};
 
@@ -41,14 +43,16 @@ pub(super) fn apply(
             job.switched_ms = Some(now_ms);
         }
         (Action::Finish { .. }, Phase::Copying) => {
-            return refuse(
-                "the bucket is not switched yet: switch it first [command line: `cairn admin import switch`]",
-            );
+            return refuse(&format!(
+                "the bucket is not switched yet: switch it first{note}",
+                note = CommandLineNote("`cairn admin import switch`")
+            ));
         }
         _ if job.is_paused => {
-            return refuse(
-                "the import is paused: resume it first [command line: `cairn admin import resume`]",
-            );
+            return refuse(&format!(
+                "the import is paused: resume it first{note}",
+                note = CommandLineNote("`cairn admin import resume`")
+            ));
         }
         (Action::Compare { reads_bytes }, _) => {
             job.comparison = Some(Comparison {
@@ -108,10 +112,10 @@ pub(super) fn decide(
                     pass.kept > 0 || (status.is_removal_refused && pass.missing > 0)
                 }) =>
         {
-            return refuse(
-                "the bucket has kept versions that the source no longer has: switch and finish the import \
-                 [command line: `cairn admin import switch` and `finish`]",
-            );
+            return refuse(&format!(
+                "the bucket has kept versions that the source no longer has: switch and finish the import{note}",
+                note = CommandLineNote("`cairn admin import switch` and `finish`")
+            ));
         }
         _ => return Ok(()),
     };
@@ -139,9 +143,9 @@ pub(super) fn renew(
     // Passes remove the copies that their source lacks, and copy whatever another server has.
     if job.source.url != source.url && !request.changes_url {
         return refuse(&format!(
-            "the bucket is being imported from {}: if the same server has a new address, confirm that \
-             [command line: add --change-url]",
-            job.source.url
+            "the bucket is being imported from {}: if the same server has a new address, confirm that{note}",
+            job.source.url,
+            note = CommandLineNote("add --change-url")
         ));
     }
     if !source.skips.is_subset(&job.source.skips) {
@@ -164,11 +168,18 @@ pub(super) fn renew(
 }
 
 fn refuse_ended(job: &Job) -> Result<(), ImportError> {
-    refuse(if job.phase == Phase::Cancelled {
-        "the import is cancelled: cancel it again to delete the bucket [command line: `cairn admin import cancel`]"
+    let (reason, note) = if job.phase == Phase::Cancelled {
+        (
+            "the import is cancelled: cancel it again to delete the bucket",
+            "`cairn admin import cancel`",
+        )
     } else {
-        "the import is finished [command line: `cairn admin import report` prints its report]"
-    })
+        (
+            "the import is finished",
+            "`cairn admin import report` prints its report",
+        )
+    };
+    refuse(&format!("{reason}{}", CommandLineNote(note)))
 }
 
 pub(super) fn refuse<T>(reason: &str) -> Result<T, ImportError> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cairn_runtime::command_line_note::CommandLineNote;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::encryption::BucketEncryption;
 use cairn_s3::error::S3Error;
@@ -159,7 +160,8 @@ impl<'a> Translation<'a> {
         match setting.skip().filter(|_| is_obstacle) {
             Some(skip) if self.source.skips.contains(&skip) => {
                 self.note(format!(
-                    "{name}: passed over [command line: {skip}], because it {text}"
+                    "{name}: passed over{note}, because it {text}",
+                    note = CommandLineNote(skip)
                 ));
             }
             Some(skip) => self.plan.obstacles.push(format!(

@@ -1,9 +1,11 @@
 //! Ships the committed entries of all groups as segments, while this node leads the root group.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use cairn_rpc::bytes::from_u128;
-use cairn_runtime::jobs::{DiskNeed, Job, NoGroups};
+use cairn_runtime::Backoff;
+use cairn_runtime::jobs::{DiskNeed, Job, JobResult, NoGroups, Outcome};
 use cairn_schema::decode_command;
 use cairn_types::namespace::{DataMutation, Mutation};
 use openraft::{EntryPayload, LogIdOptionExt};
@@ -44,62 +46,88 @@ struct Shipper {
     history_ms: Option<u64>,
 }
 
+/// Timing of the rounds.
+struct Pace {
+    was_leader: bool,
+    /// Time of the next routine round, on the monotonic clock.
+    due: Duration,
+    /// Time of the last request for a backup that a round has served.
+    seen_request_ms: u64,
+    backoff: Backoff,
+}
+
 /// Runs forever.
 pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
-    let clock = Arc::clone(node.clock());
-    let mut shipper = Shipper {
+    let pace = Pace {
+        was_leader: false,
+        due: node.clock().monotonic(),
+        seen_request_ms: 0,
+        backoff: Backup::backoff(backup.config.interval),
+    };
+    // The last segment before a sleep of the disks is written when the sleep has begun.
+    let job = Job::new(
+        "back up metadata changes",
+        poll_interval(&node),
+        NoGroups,
+        DiskNeed::None,
+    )
+    .with_own_finding();
+    let shipper = Shipper {
         node,
         backup,
         end: None,
         history_ms: None,
     };
-    let mut was_leader = false;
-    let mut due = clock.monotonic();
-    let mut seen_request = 0;
-    let mut backoff = Backup::backoff(shipper.backup.config.interval);
-    // The last segment before a sleep of the disks is written when the sleep has begun.
-    let mut job = Job::new(
-        "back up metadata changes",
-        poll_interval(&shipper.node),
-        NoGroups,
-        DiskNeed::None,
-    );
-    loop {
-        job.wait_next(poll_interval(&shipper.node));
-        let mut run = job.due().await;
-        let flushes = std::mem::take(&mut *shipper.backup.flushes.lock());
-        let is_leader = shipper.node.term_as_root_leader().is_some();
-        if is_leader != was_leader {
-            shipper.change_role(is_leader);
-            was_leader = is_leader;
-            due = clock.monotonic();
-        }
-        let status = shipper.backup.progress().status.clone();
-        let had_failed = !status.log_error.is_empty();
-        let is_early =
-            status.requested_ms != seen_request || (!had_failed && shipper.has_backlog());
-        let is_routine = !is_early && flushes.is_empty();
-        if clock.monotonic() < due && is_routine {
-            run.skip();
-            continue;
-        }
-        seen_request = status.requested_ms;
-        due = clock.monotonic() + shipper.backup.config.interval;
-        let result = shipper.round(is_leader, is_routine).await;
-        if result.is_ok() {
-            backoff.reset();
-        } else {
-            due = due.min(clock.monotonic() + backoff.next_delay());
-        }
-        // The loss of the leadership is no failure of the backup.
-        if is_leader == shipper.node.term_as_root_leader().is_some() {
-            let error = shipper.backup.report("log", &result, had_failed);
-            if let Err(error) = &result {
-                run.fail(error);
-            }
-            shipper.backup.update(|now| now.status.log_error = error);
-        }
+    job.repeat((shipper, pace), |(shipper, pace), run| {
+        Box::pin(async move {
+            let result = ship_if_due(shipper, pace).await;
+            run.wait_next(poll_interval(&shipper.node));
+            result
+        })
+    })
+    .await;
+}
+
+async fn ship_if_due(shipper: &mut Shipper, pace: &mut Pace) -> JobResult {
+    let clock = Arc::clone(shipper.node.clock());
+    let flushes = std::mem::take(&mut *shipper.backup.flushes.lock());
+    let is_leader = shipper.node.term_as_root_leader().is_some();
+    if is_leader != pace.was_leader {
+        shipper.change_role(is_leader);
+        pace.was_leader = is_leader;
+        pace.due = clock.monotonic();
     }
+    if shipper.backup.config.store.is_paused() {
+        shipper.backup.update(|now| now.status.log_error.clear());
+        pace.due = clock.monotonic();
+        return Ok(Outcome::StandBy);
+    }
+    let status = shipper.backup.progress().status.clone();
+    let had_failed = !status.log_error.is_empty();
+    let is_early =
+        status.requested_ms != pace.seen_request_ms || (!had_failed && shipper.has_backlog());
+    let is_routine = !is_early && flushes.is_empty();
+    if clock.monotonic() < pace.due && is_routine {
+        return Ok(Outcome::NotDue);
+    }
+    pace.seen_request_ms = status.requested_ms;
+    pace.due = clock.monotonic() + shipper.backup.config.interval;
+    let result = shipper.round(is_leader, is_routine).await;
+    if result.is_ok() {
+        pace.backoff.reset();
+    } else {
+        pace.due = pace.due.min(clock.monotonic() + pace.backoff.next_delay());
+    }
+    // The loss of the leadership is no failure of the backup.
+    if is_leader == shipper.node.term_as_root_leader().is_some() {
+        let error = shipper.backup.report("log", &result, had_failed);
+        shipper.backup.update(|now| {
+            now.status.log_error = error;
+            now.status.is_diverged = matches!(result, Err(BackupError::Diverged));
+        });
+        result?;
+    }
+    Ok(Outcome::Done)
 }
 
 impl Shipper {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use cairn_startup::refusal::RefusalCause;
+
 use super::roster::Roster;
 
 /// Reason why a server does not go on with its replicas unless an operator accepts that.
@@ -43,7 +45,7 @@ impl Doubt {
     }
 
     /// Returns the refusal of a start without the directories `missing`.
-    pub(super) fn message(self, missing: &str, is_new_copy: bool) -> String {
+    pub(super) fn refusal(self, missing: &str, is_new_copy: bool) -> anyhow::Error {
         let cause = match self {
             Self::Outdated => format!(
                 "the metadata in these directories is outdated, because the server went on without them on {missing}: \
@@ -55,9 +57,13 @@ impl Doubt {
                  directories on {missing}: make that available again"
             ),
         };
-        format!(
+        let message = format!(
             "{cause}. If it is lost for good, run `cairn recover`, which gives up all changes that only it has"
-        )
+        );
+        match self {
+            Self::Outdated => RefusalCause::Metadata.error(message),
+            Self::Unwitnessed => anyhow::Error::msg(message),
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use cairn_config::Config;
 use cairn_runtime::{SystemClock, random, threads};
 use cairn_storage::config::Admission;
@@ -169,10 +169,9 @@ impl Directories {
         let missing = self
             .missing(running)
             .unwrap_or_else(|| "other directories".to_owned());
-        ensure!(
-            self.accepts_outdated,
-            doubt.message(&missing, self.copies.is_new_copy)
-        );
+        if !self.accepts_outdated {
+            return Err(doubt.refusal(&missing, self.copies.is_new_copy));
+        }
         tracing::warn!(
             missing,
             "starting with metadata that may be outdated, as requested"

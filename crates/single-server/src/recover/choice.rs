@@ -164,18 +164,6 @@ pub(super) fn start_flags(way: &Way, facts: &Facts, wishes: &Wishes) -> Vec<OsSt
     flags
 }
 
-/// Whether the message of a refused start shows that the copies of the metadata do not suffice.
-pub(super) fn blames_metadata(message: &str) -> bool {
-    message.contains("the metadata") && message.contains("`cairn recover`")
-}
-
-/// Whether the message of a refused start shows that the master key is wrong, as a file from before a rotation is.
-pub(super) fn blames_master_key(message: &str) -> bool {
-    ["--key-is-lost", "master key file", "master key differs"]
-        .iter()
-        .any(|words| message.contains(words))
-}
-
 fn by_backup(facts: &Facts, wishes: &Wishes) -> Result<Way, Obstacle> {
     let backup = facts.backup.found().ok_or(Obstacle::NoBackup)?;
     if backup.is_of_other_store {

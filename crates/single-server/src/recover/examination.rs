@@ -2,6 +2,8 @@
 //! metadata, which a dry run refuses. All functions block.
 
 use std::collections::BTreeSet;
+use std::error::Error;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
@@ -12,7 +14,7 @@ use cairn_cli::operator::block_on;
 use cairn_config::store_wide::{KEEP, RETENTION};
 use cairn_config::{Keep, Period};
 use cairn_crypto::{KeyRing, MasterKey};
-use cairn_meta::{ReplicaSurvey, Salvage};
+use cairn_meta::{BackupError, DatabaseError, ReplicaSurvey, Salvage};
 use cairn_runtime::error_chain;
 use cairn_types::id::{ClusterId, DiskId};
 
@@ -31,14 +33,14 @@ use crate::directories::{
 };
 use crate::service::checks::shared_disk;
 
-/// Parts of the errors that show a fault of the machine, and nothing about the copy that was being read.
-const MACHINE_FAULTS: [&str; 6] = [
+/// Errors of the operating system that show a fault of the machine, and nothing about the copy that was being read.
+/// RocksDB passes on only their texts.
+const MACHINE_FAULTS: [&str; 5] = [
     "No space left",
     "Disk quota exceeded",
     "Permission denied",
     "Read-only file system",
     "Too many open files",
-    "in use by another process",
 ];
 
 /// Facts, with what a way needs to act on them.
@@ -198,7 +200,7 @@ impl Examination {
                     self.facts.copies.push(copy);
                 }
                 Err(error) => {
-                    check_machine(&error_chain(&error), &meta.to_string_lossy())?;
+                    check_machine(&error, &meta.to_string_lossy())?;
                     self.facts.unreadable.push(directory.clone());
                 }
             }
@@ -234,9 +236,8 @@ impl Examination {
                 newer_blobs: preview.newer_blobs,
             }),
             Err(error) => {
-                let reason = format!("{error:#}");
-                check_machine(&reason, "the backup of the metadata on the disks")?;
-                Lookup::Failed(reason)
+                check_machine(&*error, "the backup of the metadata on the disks")?;
+                Lookup::Failed(format!("{error:#}"))
             }
         };
         Ok(())
@@ -258,7 +259,7 @@ impl Examination {
                 place,
                 point,
             }),
-            Err(error) => Lookup::Failed(self.place.explain(server, error)),
+            Err(error) => Lookup::Failed(self.place.explain(server, &error)),
         }
     }
 }
@@ -344,12 +345,31 @@ fn check_installed(directories: &[PathBuf]) -> Result<()> {
 }
 
 /// Fails if a copy could not be read for a reason other than its damage, so that no intact copy is given up.
-fn check_machine(reason: &str, copy: &str) -> Result<()> {
+fn check_machine(error: &(dyn Error + 'static), copy: &str) -> Result<()> {
+    let reason = error_chain(error);
     ensure!(
-        !MACHINE_FAULTS.iter().any(|fault| reason.contains(fault)),
+        !is_locked_or_full(error) && !MACHINE_FAULTS.iter().any(|fault| reason.contains(fault)),
         "cannot examine {copy}, and nothing was changed: {reason}"
     );
     Ok(())
+}
+
+/// Whether an error or one of its causes reports that another process uses the metadata, or that its disk is full.
+fn is_locked_or_full(error: &(dyn Error + 'static)) -> bool {
+    if let Some(error) = error.downcast_ref::<io::Error>() {
+        let inner = error.get_ref();
+        return error.kind() == io::ErrorKind::ResourceBusy
+            || inner.is_some_and(|inner| is_locked_or_full(inner));
+    }
+    match (
+        error.downcast_ref::<BackupError>(),
+        error.downcast_ref::<DatabaseError>(),
+    ) {
+        (Some(BackupError::Local(inner)), _) => is_locked_or_full(inner),
+        (Some(BackupError::NoRoom), _)
+        | (_, Some(DatabaseError::Locked { .. } | DatabaseError::NoSpace { .. })) => true,
+        _ => error.source().is_some_and(is_locked_or_full),
+    }
 }
 
 /// Reads the facts about the backups that a restore of an earlier point must not lose.
@@ -366,5 +386,21 @@ fn describe_store(survey: &ReplicaSurvey) -> ReplacedStore {
         places: places.unwrap_or_default(),
         retention_ms: retention.map(|period| cairn_runtime::millis(period.get())),
         kept_periods: keep.map_or_default(|keep| [keep.daily, keep.weekly, keep.monthly]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copy_that_is_in_use_does_not_count_as_damaged() {
+        let busy = || io::Error::new(io::ErrorKind::ResourceBusy, "any text");
+        let locked = io::Error::other(DatabaseError::Locked { dir: "a".into() });
+        let nested = anyhow::Error::new(BackupError::Local(busy())).context("read");
+        assert!(check_machine(&busy(), "a").is_err());
+        assert!(check_machine(&locked, "a").is_err());
+        assert!(check_machine(&*nested, "a").is_err());
+        assert!(check_machine(&io::Error::other("wrong checksum"), "a").is_ok());
     }
 }

@@ -94,8 +94,7 @@ impl Place {
     }
 
     /// Describes a failure to read the backup at this place, with the options that a bucket still lacks.
-    pub(super) fn explain(&self, server: &Server<'_>, error: anyhow::Error) -> String {
-        let error = restore::with_ca_option(error);
+    pub(super) fn explain(&self, server: &Server<'_>, error: &anyhow::Error) -> String {
         let section = self.config(server).backup;
         let is_empty = |file: &PathBuf| file.as_os_str().is_empty();
         let needs_keys =

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_runtime::random;
+use cairn_startup::refusal::RefusalCause;
 
 use super::server::Server;
 use crate::service::admin::{LocalAdmin, OwnProgram};
@@ -22,9 +23,16 @@ pub(super) struct PrivateServer {
     pub(super) admin: LocalAdmin,
 }
 
+/// End of a server that has not become ready.
+pub(super) struct Refusal {
+    /// `None` for a cause that no way of this command removes.
+    pub(super) cause: Option<RefusalCause>,
+    pub(super) message: String,
+}
+
 impl PrivateServer {
-    /// Starts the server with further `flags`. The inner error is the message with which it has refused. Blocks.
-    pub(super) fn start(server: &Server<'_>, flags: &[OsString]) -> Result<Result<Self, String>> {
+    /// Starts the server with further `flags`. The inner error is its refusal. Blocks.
+    pub(super) fn start(server: &Server<'_>, flags: &[OsString]) -> Result<Result<Self, Refusal>> {
         let console = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
         let mut options = server.config_option();
         options.push(format!("--console-address={console}").into());
@@ -55,9 +63,10 @@ impl PrivateServer {
         while !this.admin.is_ready() {
             if let Some(status) = this.process.try_wait()? {
                 let message = reader.join().ok().flatten();
-                return Ok(Err(
-                    message.unwrap_or_else(|| format!("it has ended with {status}"))
-                ));
+                return Ok(Err(Refusal {
+                    cause: status.code().and_then(RefusalCause::of_exit_code),
+                    message: message.unwrap_or_else(|| format!("it has ended with {status}")),
+                }));
             }
             thread::sleep(READY_INTERVAL);
         }

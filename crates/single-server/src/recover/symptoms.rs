@@ -1,7 +1,6 @@
 //! Decides by its status what a running server needs. Does no I/O.
 
-use cairn_admin_api::status::{Finding, FindingKind};
-use cairn_startup::keys::master_key::remedy_for_key_file;
+use cairn_admin_api::status::{Finding, FindingKind, ServerStatus, Subject};
 
 /// Problems that only a new start, or work on the files before it, can end.
 const NEEDING_FILES: [FindingKind; 6] = [
@@ -26,21 +25,18 @@ pub(super) enum Treatment {
     Refuse(String),
 }
 
-/// Chooses the first step. `key_error` is the reason why a restart would not find the master key.
-pub(super) fn treat(findings: &[Finding], key_error: Option<&str>, has_point: bool) -> Treatment {
-    // The finding about the key file may show before `key_error` does.
-    let remedy = format!("; {}", remedy_for_key_file(""));
-    let mut reported = findings
-        .iter()
-        .filter_map(|finding| finding.message.strip_suffix(&remedy));
-    if let Some(reason) = key_error.or_else(|| reported.next()) {
-        return Treatment::SaveKey(reason.to_owned());
+/// Chooses the first step.
+pub(super) fn treat(findings: &[Finding], server: &ServerStatus, has_point: bool) -> Treatment {
+    if let Some(reason) = &server.master_key_error {
+        return Treatment::SaveKey(reason.clone());
     }
-    // The backup on the disks also fails if it has changes that the metadata has lost.
+    let is_of_backup_on_disks = |finding: &Finding| {
+        finding.is_among(&[FindingKind::BackupFailing, FindingKind::BackupMissing])
+            && finding.subject == Subject::Store
+    };
     let needs_files = |finding: &&Finding| {
         finding.is_among(&NEEDING_FILES)
-            || (finding.is_among(&[FindingKind::BackupFailing])
-                && finding.message.contains("`cairn recover`"))
+            || (server.is_backup_ahead && is_of_backup_on_disks(finding))
     };
     let problems = findings.iter().filter(needs_files);
     let mut reasons: Vec<_> = problems
@@ -95,13 +91,16 @@ mod tests {
         ];
         for (kinds, key_error, treatment) in cases {
             let findings: Vec<_> = kinds.iter().map(|kind| kind.about_store("cause")).collect();
-            assert_eq!(treat(&findings, key_error, false), treatment, "{kinds:?}");
+            let server = ServerStatus {
+                master_key_error: key_error.map(str::to_owned),
+                ..ServerStatus::default()
+            };
+            assert_eq!(treat(&findings, &server, false), treatment, "{kinds:?}");
         }
-        assert!(matches!(treat(&[], None, true), Treatment::Examine(_)));
-        let early = RestartBlocked.about_store(format!("gone; {}", remedy_for_key_file("")));
-        assert_eq!(
-            treat(&[early], None, false),
-            Treatment::SaveKey("gone".to_owned())
-        );
+        let mut server = ServerStatus::default();
+        assert!(matches!(treat(&[], &server, true), Treatment::Examine(_)));
+        server.is_backup_ahead = true;
+        let failing = BackupFailing.about_store("cause");
+        assert_eq!(treat(&[failing], &server, false), examine());
     }
 }

@@ -9,6 +9,7 @@ use anyhow::{Context, Result, bail};
 use cairn_config::Config;
 use cairn_runtime::{Tasks, random};
 use cairn_startup::context::ProcessContext;
+use cairn_startup::refusal::RefusalCause;
 use cairn_startup::settings::backup;
 use cairn_types::id::{ClusterId, NodeId};
 use futures::StreamExt;
@@ -191,11 +192,12 @@ impl Replicas {
             return Ok(starting.await?);
         }
         let Ok(started) = tokio::time::timeout(MINORITY_TIMEOUT, starting).await else {
-            bail!(
+            let message = format!(
                 "found {present} of the {count} copies of the metadata, but {} are needed: add the missing directories{missing}. \
                  If they or their metadata are lost, run `cairn recover`",
                 count.div_ceil(2)
             );
+            return Err(RefusalCause::Metadata.error(message));
         };
         Ok(started?)
     }

@@ -2,9 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, anyhow};
 use cairn_backup::restore::salvage;
 use cairn_meta::{DatabaseError, Failure, LabelError, OpenError};
+use cairn_startup::refusal::RefusalCause;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 
@@ -81,10 +82,11 @@ impl Replicas {
             return Ok(());
         }
         let dirs = deleted.iter().map(|replica| replica.dir.to_string_lossy());
-        bail!(
+        let message = format!(
             "the metadata in {} was deleted, and too few copies are left to go on: run `cairn recover`",
             dirs.collect::<Vec<_>>().join(", ")
-        )
+        );
+        Err(RefusalCause::Metadata.error(message))
     }
 
     /// Returns the running replicas that recorded damage in an earlier run, so that they can be replaced. If
@@ -258,7 +260,7 @@ fn no_majority(unusable: &[Unusable]) -> anyhow::Error {
     let error = anyhow!(texts.join("; "));
     let is_damaged = |replica: &Unusable| replica.remedy == Remedy::Replace;
     if !unusable.is_empty() && unusable.iter().all(is_damaged) {
-        salvage::with_advice(&error)
+        RefusalCause::Metadata.error(salvage::with_advice(&error))
     } else {
         error
     }

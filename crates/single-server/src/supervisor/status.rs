@@ -65,7 +65,6 @@ impl Supervisor {
             status.metadata_copies_wanted = replica_count(self.places().len());
             status.has_witness = self.directories.has_witness();
             status.master_key_source = secrets.master_key_source();
-            status.master_key_error = secrets.master_key_error();
         });
     }
 }

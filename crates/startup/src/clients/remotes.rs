@@ -17,6 +17,7 @@ use cairn_keys::VaultConfig;
 use cairn_policy::SecretKey;
 use cairn_remote::{HttpClient, Proxy};
 use cairn_replication::Remote;
+use cairn_runtime::command_line_note::CommandLineNote;
 use cairn_runtime::{Mutex, Secret, SystemClock, text, threads};
 use cairn_s3_client::{Bucket, Client, Credentials, Endpoint, WebIdentity};
 use cairn_status::alerts::TestResult;
@@ -265,5 +266,10 @@ fn vault(config: &Config) -> Result<Option<VaultConfig>> {
 }
 
 fn needs_ca(section: &str) -> String {
-    format!("set {section}.ca_file to a PEM file with the CA certificate of the server")
+    let remedy =
+        format!("set {section}.ca_file to a PEM file with the CA certificate of the server");
+    if section == Area::Backup.section() {
+        return format!("{remedy}{}", CommandLineNote("--ca-file, for a restore"));
+    }
+    remedy
 }

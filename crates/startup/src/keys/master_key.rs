@@ -25,6 +25,7 @@ use cairn_runtime::Mutex;
 use cairn_types::encryption::ClusterKey;
 
 use crate::keys::file_modes::KeyFiles;
+use crate::refusal::RefusalCause;
 use crate::system::paths::canonical;
 
 use copies::Copies;
@@ -126,11 +127,14 @@ impl Secrets {
         replaces_lost: bool,
     ) -> Result<()> {
         match UnreadableKeys::of_wrong_key(self.ring(), identities, cluster_keys) {
-            Some(unreadable) if !replaces_lost => bail!(
-                "this server {unreadable}: {}; if the key is lost for good, run `cairn recover --key-is-lost`, or in a cluster set \
+            Some(unreadable) if !replaces_lost => {
+                let message = format!(
+                    "this server {unreadable}: {}; if the key is lost for good, run `cairn recover --key-is-lost`, or in a cluster set \
                  cluster.replace_lost_master_key",
-                self.remedy_for_wrong_key()
-            ),
+                    self.remedy_for_wrong_key()
+                );
+                Err(RefusalCause::MasterKey.error(message))
+            }
             _ => Ok(()),
         }
     }
@@ -167,7 +171,7 @@ impl Secrets {
     }
 
     /// Returns the reason why a restart would not find the master keys in use.
-    pub fn master_key_error(&self) -> Option<String> {
+    fn master_key_error(&self) -> Option<String> {
         self.master_key.as_ref()?.error.lock().clone()
     }
 
@@ -220,7 +224,7 @@ pub fn existing_keys(
 /// When the file is missing, unreadable or invalid.
 pub fn read_key_file(path: &Path) -> Result<Vec<MasterKey>> {
     let keys = Content::read(path).into_keys(path);
-    keys.map_err(|reason| anyhow!(reason))
+    keys.map_err(|reason| RefusalCause::MasterKey.error(reason))
 }
 
 /// Writes keys to a file. A present file that may have other keys gets a new name, which is returned. Blocks.

@@ -103,30 +103,32 @@ impl Decider {
             context: keys,
             ..Explanation::default()
         };
+        let (reason, cause) = describe(&decision, usable.as_ref());
         let rejection = caller
             .rejection
             .map(|reason| ("credentials", reason.to_string()));
-        Ok(match rejection.or(key_obstacle.map(|reason| ("kms-key", reason))) {
-            Some((layer, reason)) => Explanation {
-                layer: layer.to_owned(),
-                reason: format!("denied: {reason}"),
-                ..request
+        Ok(
+            match rejection.or(key_obstacle.map(|reason| ("kms-key", reason))) {
+                Some((layer, reason)) => Explanation {
+                    layer: layer.to_owned(),
+                    reason: format!("denied: {reason}"),
+                    cause: reason,
+                    ..request
+                },
+                None => Explanation {
+                    allowed: decision.is_allowed() || usable.is_some(),
+                    layer: decision.layer().to_owned(),
+                    statement: decision.statement().map(|(policy, name)| Statement {
+                        policy: policy.to_owned(),
+                        index: name.index,
+                        sid: name.sid.clone(),
+                    }),
+                    reason,
+                    cause,
+                    ..request
+                },
             },
-            None => Explanation {
-                allowed: decision.is_allowed() || usable.is_some(),
-                layer: decision.layer().to_owned(),
-                statement: decision.statement().map(|(policy, name)| Statement {
-                    policy: policy.to_owned(),
-                    index: name.index,
-                    sid: name.sid.clone(),
-                }),
-                reason: usable.map_or_else(
-                    || decision.to_string(),
-                    |bucket| format!("allowed only for the buckets that the caller may use, such as {bucket} (s3.list_usable_buckets)"),
-                ),
-                ..request
-            },
-        })
+        )
     }
 
     /// Returns a bucket that `ListBuckets` shows although `decision` lacks the permission to list all buckets.
@@ -253,4 +255,19 @@ fn parse_action(typed: &str) -> Result<Action, ChangeError> {
 
 fn is_of_s3(action: Action) -> bool {
     action.as_str().starts_with("s3:")
+}
+
+/// Returns the `reason` and the `cause` of an explanation. `usable` is a bucket that the caller sees in spite of a denial.
+fn describe(decision: &Decision, usable: Option<&BucketName>) -> (String, String) {
+    if let Some(bucket) = usable {
+        let cause = format!(
+            "only for the buckets that the caller may use, such as {bucket} (s3.list_usable_buckets)"
+        );
+        return (format!("allowed {cause}"), cause);
+    }
+    let cause = match decision {
+        Decision::Allow(reason) => reason.to_string(),
+        Decision::Deny(reason) => reason.to_string(),
+    };
+    (decision.to_string(), cause)
 }

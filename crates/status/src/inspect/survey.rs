@@ -61,6 +61,9 @@ impl Inspector {
         );
         let server = self.server_status().map(|server| ServerStatus {
             backup: backup::views::combine(report),
+            master_key_error: self.self_checks.master_key_error(),
+            is_backup_ahead: backup::metadata::writer(report)
+                .is_some_and(|(_, view)| view.is_diverged),
             ..server
         });
         let mut storage = StorageReport::new(&inventory, &summary, &counts, server.as_ref());
@@ -217,9 +220,7 @@ impl Inspector {
             .findings
             .extend(processes::list::check_contact(&status.nodes, list));
         let gateways = self.reports_of(list, Role::Gateway);
-        if let Some(format) = &status.format
-            && let Some((encryption, finding)) = keys::encryption::check(format.active, &gateways)
-        {
+        if let Some((encryption, finding)) = keys::encryption::check(&gateways) {
             status.encryption = Some(encryption);
             status.findings.extend(finding);
         }

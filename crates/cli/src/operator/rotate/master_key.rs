@@ -167,7 +167,7 @@ fn needed_keys(status: &ClusterStatus, ids: &[KeyId]) -> Result<Vec<KeyId>> {
             (0, Some((MasterKeyState::Current, _)))
             | (1.., None | Some((MasterKeyState::Unused, _))) => {}
             (_, Some((MasterKeyState::Needed, note))) => {
-                bail!("master key {id}: {}", note.trim_start_matches("keep it: "))
+                bail!("master key {id} is needed ({note})")
             }
             _ => bail!("the processes have not loaded the changed keys yet"),
         }

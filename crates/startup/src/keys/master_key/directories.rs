@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use cairn_crypto::MasterKey;
 use cairn_master_key::SecretCounts;
 
@@ -12,6 +12,7 @@ use super::copies::Copies;
 use super::file::Content;
 use super::stored::StoredCopies;
 use super::{FILE, KeyLocation, LoadedKeys, Secrets, key_path};
+use crate::refusal::RefusalCause;
 
 /// Directories of a single server at its start.
 #[derive(Debug)]
@@ -86,11 +87,12 @@ impl Secrets {
                 ring.replace(keys);
             }
         } else if let Some(path) = self.stored.needed_besides(&ring.keys(), secrets) {
-            bail!(
+            let message = format!(
                 "the configured master key differs from {}, which may have encrypted objects and users' secret keys: \
                  add the lines of that file to the configured key, or configure no key at all",
                 path.display()
             );
+            return Err(RefusalCause::MasterKey.error(message));
         }
         Ok(())
     }

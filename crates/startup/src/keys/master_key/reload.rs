@@ -6,7 +6,7 @@ use std::time::Duration;
 use cairn_cluster_client::{Accounts, MetaClient};
 use cairn_crypto::{KeyId, KeyRing, MasterKey};
 use cairn_master_key::{ClusterKeyList, secret_counts};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{Tasks, threads};
 use cairn_status::inspect::SelfChecks;
 
@@ -50,47 +50,51 @@ impl LoadedKeys {
         }
         let keys = self.clone();
         tasks.spawn_essential("reload master keys", async move {
-            let publish = |error| keys.publish(error, &checks, &remedy);
-            let mut has_failed = false;
+            let has_failed = false;
             let disks = match keys.location {
                 KeyLocation::Directories(_) => DiskNeed::Awake,
                 KeyLocation::Fixed | KeyLocation::File(_) => DiskNeed::None,
             };
-            let mut job = Job::new(
+            let job = Job::new(
                 "reload master keys",
                 Interval::ScaledBeat(CHECK_INTERVAL),
                 NoGroups,
                 disks,
-            );
-            loop {
-                let mut run = job.due().await;
-                let error = match &keys.location {
-                    KeyLocation::Fixed => None,
-                    KeyLocation::File(path) => {
-                        let content = read_slowly(path, &keys.ring, publish).await;
-                        reload_file(path, content, &keys.ring, meta.as_ref())
-                            .await
-                            .err()
+            )
+            .with_own_finding();
+            let state = (keys, meta, checks, remedy, has_failed);
+            job.repeat(state, |(keys, meta, checks, remedy, has_failed), _| {
+                Box::pin(async move {
+                    let publish = |error| keys.publish(error, checks, remedy);
+                    let error = match &keys.location {
+                        KeyLocation::Fixed => None,
+                        KeyLocation::File(path) => {
+                            let content = read_slowly(path, &keys.ring, publish).await;
+                            reload_file(path, content, &keys.ring, meta.as_ref())
+                                .await
+                                .err()
+                        }
+                        KeyLocation::Directories(copies) => {
+                            reload_copies(copies, &keys.ring, meta.as_ref()).await;
+                            copies.error(&keys.ring.keys())
+                        }
+                    };
+                    let result = error
+                        .as_deref()
+                        .map_or(Ok(Outcome::Done), |error| Err(error.into()));
+                    // A file may be read while it is written, so an error counts only if it follows another.
+                    if std::mem::replace(has_failed, error.is_some()) || error.is_none() {
+                        publish(error);
                     }
-                    KeyLocation::Directories(copies) => {
-                        reload_copies(copies, &keys.ring, meta.as_ref()).await;
-                        copies.error(&keys.ring.keys())
-                    }
-                };
-                if let Some(error) = &error {
-                    run.fail_because(error);
-                }
-                // A file may be read while it is written, so an error counts only if it follows another.
-                if std::mem::replace(&mut has_failed, error.is_some()) || error.is_none() {
-                    publish(error);
-                }
-            }
+                    result
+                })
+            })
+            .await;
         });
     }
 
     fn publish(&self, error: Option<String>, checks: &SelfChecks, remedy: &str) {
-        let obstacle = error.as_ref().map(|reason| format!("{reason}; {remedy}"));
-        checks.set_obstacle("master key", obstacle);
+        checks.set_master_key_error(error.clone(), remedy);
         let mut known = self.error.lock();
         if let Some(reason) = error.as_ref().filter(|_| *known != error) {
             tracing::warn!(%reason, "failed to reload the master keys; keeping the loaded ones");

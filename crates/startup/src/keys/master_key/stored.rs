@@ -4,11 +4,12 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use cairn_crypto::MasterKey;
 use cairn_master_key::SecretCounts;
 
 use super::file::Content;
+use crate::refusal::RefusalCause;
 
 /// Valid copies of the key file.
 #[derive(Debug, Clone, Default)]
@@ -52,7 +53,7 @@ impl StoredCopies {
     /// When there are copies, and all of them are unusable.
     pub(super) fn all_keys(&self) -> Result<Vec<MasterKey>> {
         if let (true, Some(reason)) = (self.copies.is_empty(), &self.failure) {
-            bail!("{reason}");
+            return Err(RefusalCause::MasterKey.error(reason));
         }
         Ok(self.with_others(Vec::new(), |_| true))
     }

@@ -24,6 +24,9 @@ pub struct ClockReport {
     pub accepted_in_ms: Option<u64>,
     /// Description, with the action to take.
     pub message: String,
+    /// Description without the action.
+    #[serde(skip)]
+    cause: String,
 }
 
 impl ClockReport {
@@ -40,6 +43,7 @@ impl ClockReport {
                 step_ms: 0,
                 accepted_in_ms: None,
                 message: "the system clock agrees with the time that has passed".to_owned(),
+                cause: String::new(),
             };
         };
         let system_ms = step.system_time.as_millis();
@@ -54,9 +58,9 @@ impl ClockReport {
         let end = step.accepted_in_ms.map_or_else(String::new, |wait_ms| {
             format!(" for another {}", Seconds(wait_ms.div_ceil(1000)))
         });
-        let message = format!(
+        let cause = format!(
             "the system clock showed {}, which is {} {direction} the store's own time, so expiry and the end of locks \
-             are held{end}: {CURE}",
+             are held{end}",
             Time(system_ms),
             Seconds(len_ms / 1000),
         );
@@ -64,7 +68,8 @@ impl ClockReport {
             is_held: true,
             step_ms,
             accepted_in_ms: step.accepted_in_ms,
-            message,
+            message: format!("{cause}: {CURE}"),
+            cause,
         }
     }
 
@@ -74,7 +79,6 @@ impl ClockReport {
             Some(wait_ms) if wait_ms > SHORT_WAIT_MS => FindingKind::ClockCatchingUp,
             None | Some(_) => return None,
         };
-        let cause = self.message.trim_end_matches(CURE).trim_end_matches(": ");
-        Some(kind.about_store(cause).cure(CURE))
+        Some(kind.about_store(self.cause).cure(CURE))
     }
 }

@@ -27,6 +27,7 @@ pub(crate) type AbandonedUploads = BTreeMap<String, u64>;
 #[derive(Debug, Default)]
 struct CheckResults {
     obstacles: BTreeMap<&'static str, String>,
+    master_key_error: Option<String>,
     unloaded_edit: String,
     settings_fault: String,
     provisioning_fault: Option<String>,
@@ -48,6 +49,18 @@ impl SelfChecks {
         } else {
             obstacles.remove(source);
         }
+    }
+
+    /// Records why a restart would not find the master keys in use, or that it would. The reason and `remedy` also
+    /// become an obstacle, so a status never has that finding before the reason.
+    pub fn set_master_key_error(&self, error: Option<String>, remedy: &str) {
+        let obstacle = error.as_ref().map(|reason| format!("{reason}; {remedy}"));
+        self.0.lock().master_key_error = error;
+        self.set_obstacle("master key", obstacle);
+    }
+
+    pub(crate) fn master_key_error(&self) -> Option<String> {
+        self.0.lock().master_key_error.clone()
     }
 
     /// Records the path of the configuration file with the settings that were edited since the start, or that there
