@@ -8,6 +8,7 @@
 
 mod absences;
 mod docs;
+mod error_texts;
 mod features;
 mod layers;
 mod modules;
@@ -67,6 +68,7 @@ pub fn check_workspace(root: &Path) -> io::Result<Vec<Finding>> {
         layers::check,
         modules::check,
         absences::check,
+        error_texts::check,
         shape::check,
         top_level::check,
         traces::check,
