@@ -10,12 +10,13 @@ use cairn_cluster_client::{
     AllGroups, Buckets, QueryError, Quotas, RepeatedQueries, TopologyCache,
 };
 use cairn_identity::{Topic, owner_name};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, WatchedGroups};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, JobResult, Outcome, WatchedGroups};
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Tasks};
 use cairn_status::inspect::feeds;
 use cairn_types::account::CanonicalId;
 use cairn_types::name::BucketName;
+use cairn_types::namespace::Refusal;
 use cairn_types::namespace::feed::ConsumerPage;
 use cairn_types::settings::Quota;
 
@@ -67,39 +68,33 @@ pub fn start(buckets: Buckets, topology: TopologyCache, metrics: Metrics, tasks:
 /// Keeps the metrics of buckets and owners up to date, until the future is dropped. A bucket whose data group is
 /// unavailable keeps its last values.
 async fn follow_usage(buckets: Buckets, topology: TopologyCache, metrics: Metrics) {
-    let mut exported = BTreeSet::new();
-    let mut owners = BTreeMap::new();
+    let exported = BTreeSet::new();
+    let owners = BTreeMap::new();
     let root = CanonicalId::of_root(topology.current().topology().cluster);
     let groups = AllGroups::new(buckets.meta(), topology);
-    let mut job = Job::new(
+    let job = Job::new(
         "measure buckets",
         Interval::ScaledBeat(PASS_INTERVAL),
         groups,
         DiskNeed::None,
     )
     .at_once();
-    loop {
-        let mut run = job.due().await;
-        if let Err(error) = run
-            .perform(update_buckets(&buckets, &metrics, &mut exported))
-            .await
-        {
-            tracing::debug!(%error, "failed to list the buckets for their metrics");
-        }
-        if let Err(error) = run
-            .perform(update_owners(&buckets, &metrics, &root, &mut owners))
-            .await
-        {
-            tracing::debug!(%error, "failed to list the quotas for their metrics");
-        }
-    }
+    let state = (buckets, metrics, root, exported, owners);
+    job.repeat(state, |(buckets, metrics, root, exported, owners), _| {
+        Box::pin(async move {
+            let of_buckets = update_buckets(buckets, metrics, exported).await;
+            let of_owners = update_owners(buckets, metrics, root, owners).await;
+            of_buckets.and(of_owners)
+        })
+    })
+    .await;
 }
 
 async fn update_buckets(
     buckets: &Buckets,
     metrics: &Metrics,
     exported: &mut BTreeSet<BucketName>,
-) -> Result<(), QueryError> {
+) -> JobResult {
     let page = buckets.list("", "", BUCKETS_MAX).await?.value;
     metrics
         .gauge("cairn_bucket_metrics_truncated", &[])
@@ -115,6 +110,7 @@ async fn update_buckets(
         }
     }
     *exported = names;
+    let mut result = Ok(Outcome::Done);
     for entry in &page.entries {
         let bucket = entry.name.as_str();
         match buckets.counters(entry).await {
@@ -127,13 +123,12 @@ async fn update_buckets(
                         .set(gauge_value(value));
                 }
             }
-            Err(error) => {
-                tracing::debug!(%error, bucket, "failed to read the counters of a bucket");
-            }
+            Err(QueryError::Refused(Refusal::NoSuchBucket)) => {}
+            Err(error) => result = Err(Failure::of(format!("bucket {bucket}"), error)),
         }
         tokio::time::sleep(BUCKET_INTERVAL).await;
     }
-    Ok(())
+    result
 }
 
 /// Renews the metrics of owners with a quota. `exported` has the owners of the previous pass. An owner with a group that is
@@ -143,7 +138,7 @@ async fn update_owners(
     metrics: &Metrics,
     root: &CanonicalId,
     exported: &mut BTreeMap<CanonicalId, Quota>,
-) -> Result<(), QueryError> {
+) -> JobResult {
     let all = quotas::all(buckets).await?.into_iter();
     let limited = all.filter(|(_, quota)| quota.limits_usage());
     let previous = std::mem::replace(exported, limited.take(OWNERS_MAX).collect());
@@ -151,6 +146,7 @@ async fn update_owners(
         set_owner(metrics, owner_name(gone, root), [None; 4]);
     }
     let quotas = Quotas::new(buckets.clone());
+    let mut result = Ok(Outcome::Done);
     for (owner, quota) in exported {
         match quotas.charged_usage(owner).await {
             Ok(usage) => set_owner(
@@ -163,11 +159,11 @@ async fn update_owners(
                     quota.objects,
                 ],
             ),
-            Err(error) => tracing::debug!(%error, %owner, "failed to read the usage of an owner"),
+            Err(error) => result = Err(Failure::of(format!("owner {owner}"), error)),
         }
         tokio::time::sleep(BUCKET_INTERVAL).await;
     }
-    Ok(())
+    result
 }
 
 fn set_owner(metrics: &Metrics, owner: &str, values: [Option<u64>; 4]) {
@@ -184,34 +180,32 @@ fn set_owner(metrics: &Metrics, owner: &str, values: [Option<u64>; 4]) {
 /// Keeps the backlog per target and per rule of replication up to date. The gauges keep their last values while a
 /// data group is unavailable.
 async fn follow_feeds(buckets: Buckets, topology: TopologyCache, metrics: Metrics) {
-    let mut exported = Gauges::default();
-    let mut pages = Vec::new();
-    let mut queries = RepeatedQueries::new(buckets.meta());
+    let exported = Gauges::default();
+    let pages = Vec::new();
+    let queries = RepeatedQueries::new(buckets.meta());
     let groups = AllGroups::new(buckets.meta(), topology);
-    let mut job = Job::new(
+    let job = Job::new(
         "measure feeds",
         Interval::ScaledBeat(PASS_INTERVAL),
         groups,
         DiskNeed::None,
     )
     .at_once();
-    loop {
-        let mut run = job.due().await;
-        let buckets = Buckets::new(queries.next_round());
-        match run.perform(measure_feeds(&buckets, &mut pages)).await {
-            Ok((gauges, consumers)) => {
-                exported.replace(gauges, &metrics);
-                if consumers > 0 {
-                    // The lag of a consumer grows without any change.
-                    job.groups().mark_changed();
-                }
-                tokio::time::sleep(feeds::pause_after(consumers)).await;
+    let state = (metrics, queries, pages, exported);
+    job.repeat(state, |(metrics, queries, pages, exported), run| {
+        Box::pin(async move {
+            let buckets = Buckets::new(queries.next_round());
+            let (gauges, consumers) = measure_feeds(&buckets, pages).await?;
+            exported.replace(gauges, metrics);
+            if consumers > 0 {
+                // The lag of a consumer grows without any change.
+                run.groups().mark_changed();
             }
-            Err(error) => {
-                tracing::debug!(%error, "failed to read the consumers for their metrics");
-            }
-        }
-    }
+            tokio::time::sleep(feeds::pause_after(consumers)).await;
+            Ok(Outcome::Done)
+        })
+    })
+    .await;
 }
 
 /// Returns the gauges and the number of consumers.

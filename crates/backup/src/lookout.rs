@@ -19,7 +19,7 @@ use cairn_admin_api::units::Time;
 use cairn_census::backup_places::BackupPlaces;
 use cairn_cluster_client::WorkRecords;
 use cairn_crypto::KeyId;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{error_chain, file_system, polling, threads};
 use cairn_s3_client::is_key_refusal;
 use tokio::sync::{Mutex, watch};
@@ -267,27 +267,41 @@ impl Lookout {
     /// Looks at the place periodically and for each operator's command, forever.
     pub(crate) async fn keep_looking(&self) {
         let interval = Interval::Pause(polling::scaled(LOOK_INTERVAL));
-        let mut job =
-            Job::new("check the backup place", interval, NoGroups, DiskNeed::None).at_once();
-        loop {
-            let command = async {
-                self.tickets_when(|tickets| tickets.requested > tickets.served)
-                    .await;
-            };
-            let mut run = job.due_or(command).await;
-            let Tickets { requested, served } = *self.tickets.borrow();
-            self.look(if requested > served {
-                Depth::Cheap
-            } else {
-                Depth::Due
-            })
-            .await;
-            self.tickets
-                .send_modify(|tickets| tickets.served = requested);
-            if let Verdict::Unreachable { reason, .. } = &self.memory.lock().await.verdict {
-                run.fail_because(reason);
-            }
-        }
+        let job = Job::new("check the backup place", interval, NoGroups, DiskNeed::None)
+            .at_once()
+            .with_own_finding();
+        job.repeat_or_wake(
+            self,
+            |lookout| {
+                Box::pin(async move {
+                    lookout
+                        .tickets_when(|tickets| tickets.requested > tickets.served)
+                        .await;
+                })
+            },
+            |lookout, _| {
+                Box::pin(async move {
+                    let Tickets { requested, served } = *lookout.tickets.borrow();
+                    lookout
+                        .look(if requested > served {
+                            Depth::Cheap
+                        } else {
+                            Depth::Due
+                        })
+                        .await;
+                    lookout
+                        .tickets
+                        .send_modify(|tickets| tickets.served = requested);
+                    if let Verdict::Unreachable { reason, .. } =
+                        &lookout.memory.lock().await.verdict
+                    {
+                        return Err(reason.as_str().into());
+                    }
+                    Ok(Outcome::Done)
+                })
+            },
+        )
+        .await;
     }
 
     /// Looks at the place, and publishes the result. Changes nothing while the metadata does not reply.

@@ -10,7 +10,7 @@ use cairn_crypto::KeyRing;
 use cairn_master_key::KeyGuard;
 use cairn_meta::{BackupConfig, BackupStore};
 use cairn_runtime::Tasks;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use tokio::sync::watch;
 
 use crate::places::disks::DiskStore;
@@ -95,18 +95,20 @@ impl MetadataBackup {
 
 /// Removes the backup from the disks whenever the leader makes none. Runs forever.
 async fn discard_unused(disks: Arc<DiskStore>, blobs: Blobs) {
-    let mut job = Job::new(
+    let job = Job::new(
         "discard an unused backup",
         Interval::Pause(DISCARD_INTERVAL),
         NoGroups,
         DiskNeed::Awake,
     );
-    loop {
-        let mut run = job.due().await;
-        if let Ok(None) = blobs.backup().await
-            && let Err(error) = run.perform(disks.discard()).await
-        {
-            tracing::debug!(%error, "failed to remove the unused backup from the disks");
-        }
-    }
+    job.repeat((disks, blobs), |(disks, blobs), _| {
+        Box::pin(async move {
+            let backup = blobs.backup().await?;
+            if backup.is_none_or(|backup| !backup.is_on_disks && backup.verified_ms > 0) {
+                disks.discard().await?;
+            }
+            Ok(Outcome::Done)
+        })
+    })
+    .await;
 }

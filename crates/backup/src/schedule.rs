@@ -19,9 +19,8 @@ use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::FullBackup;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, JobResult, NoGroups, Outcome};
 use cairn_runtime::{Backoff, Mutex, Tasks, millis, polling};
-use cairn_types::namespace::BLOB_LEASE_VERSION;
 
 pub use crate::archive::point::KeptPeriods;
 use crate::drill::Drills;
@@ -48,9 +47,6 @@ const READ_BACK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Pauses after failures.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_hours(1));
-
-const UPGRADE_UNFINISHED: &str =
-    "it needs all processes to run this release: finish the upgrade, and see `cairn admin status`";
 
 /// Times of the backup of everything.
 #[derive(Debug, Clone, Copy)]
@@ -81,6 +77,14 @@ pub(crate) struct Schedule {
     settings: ScheduleSettings,
     agenda: Agenda,
     may_delete: DeletionCheck,
+}
+
+/// Earliest times of the next backup and of the next read-back, on the monotonic clock.
+struct Pace {
+    backoff: Backoff,
+    not_before: Duration,
+    read_backoff: Backoff,
+    next_read: Duration,
 }
 
 impl Schedule {
@@ -196,12 +200,6 @@ impl Schedule {
             keep: self.settings.retention.describe_periods(),
             ..FullBackup::default()
         };
-        // A node of an earlier release would neither keep the blobs of a running backup, nor continue it.
-        if site.local.is_in_cluster() && site.meta.apply_version().await.ok()? < BLOB_LEASE_VERSION
-        {
-            Box::pin(self.publish_obstacle(term, state, UPGRADE_UNFINISHED.to_owned())).await;
-            return None;
-        }
         match site.key_guard.check().await {
             Ok(()) => {}
             Err(ChangeError::Refused(reason)) => {
@@ -229,68 +227,73 @@ impl Schedule {
     }
 
     async fn keep_working(&self) {
-        let mut backoff = BACKOFF;
-        let mut not_before = Duration::ZERO;
-        let mut read_backoff = BACKOFF;
-        let mut next_read = Duration::ZERO;
-        let mut job = Job::new(
+        let pace = Pace {
+            backoff: BACKOFF,
+            not_before: Duration::ZERO,
+            read_backoff: BACKOFF,
+            next_read: Duration::ZERO,
+        };
+        let job = Job::new(
             "back up and verify everything",
             Interval::ScaledBeat(POLL_INTERVAL),
             NoGroups,
             DiskNeed::None,
-        );
+        )
+        .with_own_finding();
         Box::pin(self.measure_place()).await;
-        loop {
-            let mut run = job.due().await;
-            if self.site.state().is_pruning {
-                Box::pin(self.prune()).await;
-                // A backup that has failed may fit now.
-                not_before = Duration::ZERO;
-            }
-            let state = self.site.state();
-            if state.is_unreachable {
-                // A backup that has failed for this reason is repeated as soon as the place is back.
-                backoff = BACKOFF;
-                not_before = Duration::ZERO;
-            }
-            if self.has_work(&state, not_before) {
-                if Box::pin(self.serve(&state)).await {
-                    backoff.reset();
-                } else {
-                    not_before = self.site.clock.monotonic() + backoff.next_delay();
-                }
-                next_read = Duration::ZERO;
-            } else if state.restorable_ms.is_some() && self.site.clock.monotonic() >= next_read {
-                let gives_way = || {
-                    let state = self.site.state();
-                    state.is_pruning || self.has_work(&state, not_before)
-                };
-                let share = Box::pin(self.verification().read_share(gives_way)).await;
-                let pause = if share == Share::Failed {
-                    read_backoff.next_delay()
-                } else {
-                    read_backoff.reset();
-                    polling::scaled(READ_BACK_INTERVAL)
-                };
-                next_read = self.site.clock.monotonic() + pause;
-                if share == Share::NotDue {
-                    // The failure of a backup stays until the next backup.
-                    if state.error.is_some() {
-                        run.skip();
-                    } else {
-                        run.stand_by();
-                    }
-                    continue;
-                }
-            } else {
-                run.skip();
-                continue;
-            }
-            let state = self.site.state();
-            if let Some(error) = state.error.or(state.verify_error) {
-                run.fail_because(&error);
-            }
+        job.repeat((self, pace), |(schedule, pace), _| {
+            Box::pin(schedule.work_if_due(pace))
+        })
+        .await;
+    }
+
+    async fn work_if_due(&self, pace: &mut Pace) -> JobResult {
+        if self.site.state().is_pruning {
+            Box::pin(self.prune()).await;
+            // A backup that has failed may fit now.
+            pace.not_before = Duration::ZERO;
         }
+        let state = self.site.state();
+        if state.is_unreachable {
+            // A backup that has failed for this reason is repeated as soon as the place is back.
+            pace.backoff = BACKOFF;
+            pace.not_before = Duration::ZERO;
+        }
+        let not_before = pace.not_before;
+        if self.has_work(&state, not_before) {
+            if Box::pin(self.serve(&state)).await {
+                pace.backoff.reset();
+            } else {
+                pace.not_before = self.site.clock.monotonic() + pace.backoff.next_delay();
+            }
+            pace.next_read = Duration::ZERO;
+        } else if state.restorable_ms.is_some() && self.site.clock.monotonic() >= pace.next_read {
+            let gives_way = || {
+                let state = self.site.state();
+                state.is_pruning || self.has_work(&state, not_before)
+            };
+            let share = Box::pin(self.verification().read_share(gives_way)).await;
+            let pause = if share == Share::Failed {
+                pace.read_backoff.next_delay()
+            } else {
+                pace.read_backoff.reset();
+                polling::scaled(READ_BACK_INTERVAL)
+            };
+            pace.next_read = self.site.clock.monotonic() + pause;
+            if share == Share::NotDue {
+                // The failure of a backup stays until the next backup.
+                return Ok(if state.error.is_some() {
+                    Outcome::NotDue
+                } else {
+                    Outcome::StandBy
+                });
+            }
+        } else {
+            return Ok(Outcome::NotDue);
+        }
+        let state = self.site.state();
+        let error = state.error.or(state.verify_error);
+        error.map_or(Ok(Outcome::Done), |error| Err(error.into()))
     }
 
     /// Whether a backup is requested, or is due and may start by itself.

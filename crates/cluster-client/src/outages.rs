@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::fmt::Display;
 use std::time::Duration;
 
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{Mutex, Tasks};
 
 use crate::meta::MetaClient;
@@ -62,23 +62,29 @@ pub fn watch_metadata_nodes(meta: &MetaClient, topology: &TopologyCache, tasks: 
     tasks.spawn_essential("watch metadata nodes", async move {
         let outages = OutageLog::new("metadata");
         let interval = Interval::ScaledBeat(ROUTINE_PROBE_INTERVAL);
-        let mut job = Job::new(
+        let job = Job::new(
             "probe the metadata servers",
             interval,
             NoGroups,
             DiskNeed::None,
         );
-        loop {
-            if !outages.failures.lock().is_empty() {
-                job.wait_next(Interval::Beat(PROBE_INTERVAL));
-            }
-            let _run = job.due().await;
-            let layout = topology.current();
-            let probes = layout.topology().meta_nodes.iter().map(|node| async {
-                let error = meta.node_status(node.id).await.err();
-                outages.record(&node.name, &node.address, error);
-            });
-            futures::future::join_all(probes).await;
-        }
+        job.repeat(
+            (meta, topology, outages),
+            |(meta, topology, outages), run| {
+                Box::pin(async move {
+                    let layout = topology.current();
+                    let probes = layout.topology().meta_nodes.iter().map(|node| async {
+                        let error = meta.node_status(node.id).await.err();
+                        outages.record(&node.name, &node.address, error);
+                    });
+                    futures::future::join_all(probes).await;
+                    if !outages.failures.lock().is_empty() {
+                        run.wait_next(Interval::Beat(PROBE_INTERVAL));
+                    }
+                    Ok(Outcome::Done)
+                })
+            },
+        )
+        .await;
     });
 }

@@ -24,7 +24,7 @@ use cairn_rpc::proto::storage::{
     PinBlobsRequest, RemoveBlobsRequest,
 };
 use cairn_rpc::server::MAX_MESSAGE_LEN;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{Mutex, SharedClock, Tasks};
 use cairn_types::cluster::{DiskHealth, StorageNode};
 use cairn_types::id::{BlobId, DiskId, Epoch, NodeId, PlacementGroupId};
@@ -169,17 +169,20 @@ impl ShardClient {
         tasks.spawn_essential("watch disks", async move {
             let outages = OutageLog::new("storage");
             let interval = Interval::Beat(health::REFRESH_INTERVAL);
-            let mut job =
+            let job =
                 Job::new("find available disks", interval, NoGroups, DiskNeed::None).at_once();
-            loop {
-                let _run = job.due().await;
-                let all_in_service = client.refresh_health(&outages).await;
-                if !all_in_service {
-                    job.wait_next(Interval::Beat(health::UNAVAILABLE_REFRESH_INTERVAL));
-                } else if client.health.is_idle() {
-                    job.wait_next(Interval::Beat(health::IDLE_REFRESH_INTERVAL));
-                }
-            }
+            job.repeat((client, outages), |(client, outages), run| {
+                Box::pin(async move {
+                    let all_in_service = client.refresh_health(outages).await;
+                    if !all_in_service {
+                        run.wait_next(Interval::Beat(health::UNAVAILABLE_REFRESH_INTERVAL));
+                    } else if client.health.is_idle() {
+                        run.wait_next(Interval::Beat(health::IDLE_REFRESH_INTERVAL));
+                    }
+                    Ok(Outcome::Done)
+                })
+            })
+            .await;
         });
     }
 
@@ -353,7 +356,7 @@ impl ShardClient {
     }
 
     /// Returns the first shards after the blob `after` in placement groups of which the disk is no member; none at
-    /// the end of the list. A node of an older release also returns shards of the other groups.
+    /// the end of the list.
     ///
     /// # Errors
     /// When the disk did not return its list.

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use cairn_runtime::Tasks;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, Outcome};
 use cairn_runtime::phases::{self, Phase};
 use cairn_types::cluster::{
     ChangedIds, Controls, Disk, DiskCondition, MemberMove, PlacementGroup, Pool, StorageNode,
@@ -208,19 +208,20 @@ impl TopologyCache {
         let root = RootGroup::new(meta);
         let cache = self.clone();
         tasks.spawn_essential("watch topology", async move {
-            let mut job = Job::new(
+            let job = Job::new(
                 "refresh the topology",
                 Interval::Beat(REFRESH_INTERVAL),
                 root,
                 DiskNeed::None,
             );
-            loop {
-                let mut run = job.due().await;
-                // The old topology stays in use. A request that needs a newer one refreshes the cache itself.
-                if let Err(error) = run.perform(cache.refresh()).await {
-                    tracing::debug!(%error, "failed to refresh the topology");
-                }
-            }
+            job.repeat(cache, |cache, _| {
+                Box::pin(async move {
+                    // The old topology stays in use. A request that needs a newer one refreshes the cache itself.
+                    cache.refresh().await?;
+                    Ok(Outcome::Done)
+                })
+            })
+            .await;
         });
     }
 
@@ -326,18 +327,8 @@ async fn query_newer(
             _ => return Err(QueryError::unexpected_view()),
         };
         page.epoch = *first_epoch.get_or_insert(page.epoch);
-        // A leader of an earlier release sends the groups of the earlier pages too.
-        groups.extend(
-            page.placement_groups
-                .drain(..)
-                .filter(|group| group.id >= from),
-        );
-        moves.extend(
-            page.maintenance
-                .moves
-                .drain(..)
-                .filter(|open| open.group >= from),
-        );
+        groups.append(&mut page.placement_groups);
+        moves.append(&mut page.maintenance.moves);
         let Some(next) = next else {
             page.placement_groups = groups;
             page.maintenance.moves = moves;

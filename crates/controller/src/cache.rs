@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, JobResult, NoGroups, Outcome};
 use futures::future;
 use tokio::sync::Notify;
 
@@ -102,27 +102,32 @@ impl<S: Spec> KindCache<S> {
     /// Lists, and then watches for as long as that works. Without the right to watch, this lists at each interval.
     async fn follow(&self, source: Source<'_>) {
         let interval = Interval::Pause(source.options.interval);
-        let mut job = Job::new("list resources", interval, NoGroups, DiskNeed::None).at_once();
-        loop {
-            let _run = job.due().await;
-            let mut selection = Selection::new();
-            let add = |resource| {
-                store(&mut selection, source.options, resource);
-            };
-            let listed = source.api.list::<S>(add).await;
-            self.selection.replace(listed.is_ok().then_some(selection));
-            source.changes.notify_one();
-            let failure = match listed {
-                Err(error) => Some(format!("list {}: {error}", S::PLURAL)),
-                Ok(version) => match self.watch(source, version).await {
-                    Err(error) if !error.is_expired() => {
-                        Some(format!("watch {}: {error}", S::PLURAL))
-                    }
-                    _ => None,
-                },
-            };
-            self.failure.replace(failure);
-        }
+        let job = Job::new("list resources", interval, NoGroups, DiskNeed::None)
+            .at_once()
+            .with_own_finding();
+        job.repeat_locally(future::pending::<()>, async |_| {
+            self.list_and_watch(source).await
+        })
+        .await;
+    }
+
+    async fn list_and_watch(&self, source: Source<'_>) -> JobResult {
+        let mut selection = Selection::new();
+        let add = |resource| {
+            store(&mut selection, source.options, resource);
+        };
+        let listed = source.api.list::<S>(add).await;
+        self.selection.replace(listed.is_ok().then_some(selection));
+        source.changes.notify_one();
+        let failure = match listed {
+            Err(error) => Some(format!("list {}: {error}", S::PLURAL)),
+            Ok(version) => match self.watch(source, version).await {
+                Err(error) if !error.is_expired() => Some(format!("watch {}: {error}", S::PLURAL)),
+                _ => None,
+            },
+        };
+        self.failure.replace(failure.clone());
+        failure.map_or(Ok(Outcome::Done), |failure| Err(failure.into()))
     }
 
     /// Applies all changes after a list. Returns when there is room for resources that only a new list can bring back.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use cairn_provisioning::managed::Inventory;
 use cairn_runtime::SystemClock;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, JobResult, NoGroups, Outcome, Run};
 use cairn_runtime::net::TcpListener;
 use futures::future::{self, LocalBoxFuture};
 
@@ -106,10 +106,11 @@ impl Passes<'_> {
         );
         let names = Names::new(&self.options.name, &cluster_id);
         let interval = Interval::Pause(self.options.interval);
-        let mut job = Job::new("apply resources", interval, NoGroups, DiskNeed::None);
+        let job =
+            Job::new("apply resources", interval, NoGroups, DiskNeed::None).with_own_finding();
         let mut last_inventory: Option<Inventory> = None;
-        for number in 0..u64::MAX {
-            let _run = job.due_or(next_change(cache)).await;
+        let mut number = 0;
+        let work = async |_: &mut Run| -> JobResult {
             let mut progress = Progress::default();
             progress.failures.extend(self.read_ca().await.err());
             let mut pass = Pass {
@@ -130,11 +131,16 @@ impl Passes<'_> {
             );
             if let Some(mut snapshot) = snapshot {
                 Box::pin(pass.apply(&mut snapshot, last_inventory.as_ref())).await;
-                last_inventory = snapshot.inventory.or(last_inventory);
+                last_inventory = snapshot.inventory.or(last_inventory.take());
             }
             let failures = pass.progress.failures;
+            number += 1;
             self.log(failures);
-        }
+            let failure = self.failures.first();
+            failure.map_or(Ok(Outcome::Done), |failure| Err(failure.as_str().into()))
+        };
+        job.repeat_locally(async || next_change(cache).await, work)
+            .await;
     }
 
     /// Returns the id of the Kubernetes cluster, as soon as it is known.

@@ -20,11 +20,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_cluster_client::{Feeds, MetaClient, QueryError, RootGroup};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, WatchedGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, Outcome, WatchedGroups};
 use cairn_runtime::{SharedClock, Tasks, random};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::feed::ConsumerKind;
-use cairn_types::namespace::{FEED_VERSION, RootQuery, RootView};
+use cairn_types::namespace::{RootQuery, RootView};
 use tokio::sync::Semaphore;
 
 pub use handler::{Handler, Step, Work};
@@ -85,36 +85,39 @@ pub fn start(runner: Runner, tasks: &Tasks) {
         retries: Semaphore::new(RETRIES_MAX),
     });
     tasks.spawn_essential("feeds", async move {
-        let mut started = 0;
-        let mut job = Job::new(
+        let started = 0;
+        let job = Job::new(
             "start consumers of changes",
             Interval::ScaledBeat(GROUPS_INTERVAL),
             RootGroup::new(&meta),
             DiskNeed::None,
         )
         .at_once();
-        loop {
-            let mut run = job.due().await;
-            let Ok(Some(count)) = run.perform(groups_with_feeds(&meta)).await else {
-                job.groups().mark_changed();
-                job.wait_next(Interval::ScaledBeat(POLL_INTERVAL));
-                continue;
-            };
-            while started < count {
-                started += 1;
-                let run = group::run(Arc::clone(&shared), GroupId::new(started));
-                shared.tasks.spawn_essential_until_done("feed group", run);
-            }
-        }
+        job.repeat((shared, started), |(shared, started), run| {
+            Box::pin(async move {
+                let counted = data_group_count(&shared.meta).await;
+                let Ok(Some(count)) = counted else {
+                    run.groups().mark_changed();
+                    run.wait_next(Interval::ScaledBeat(POLL_INTERVAL));
+                    counted?;
+                    return Ok(Outcome::Done);
+                };
+                while *started < count {
+                    *started += 1;
+                    let group = group::run(Arc::clone(shared), GroupId::new(*started));
+                    shared.tasks.spawn_essential_until_done("feed group", group);
+                }
+                Ok(Outcome::Done)
+            })
+        })
+        .await;
     });
 }
 
-/// Returns the number of data groups; `None` until the metadata format has feeds.
-async fn groups_with_feeds(meta: &MetaClient) -> Result<Option<u16>, QueryError> {
+/// Returns the number of data groups; `None` before the cluster is created.
+async fn data_group_count(meta: &MetaClient) -> Result<Option<u16>, QueryError> {
     Ok(match meta.query_root(RootQuery::Cluster).await?.value {
-        RootView::Cluster(Some(info)) if info.apply_version >= FEED_VERSION => {
-            Some(info.data_group_count)
-        }
+        RootView::Cluster(Some(info)) => Some(info.data_group_count),
         _ => None,
     })
 }

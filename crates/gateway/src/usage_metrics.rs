@@ -14,7 +14,7 @@ use cairn_cluster_client::{AllGroups, TopologyCache};
 use cairn_engine::Engine;
 use cairn_identity::{DEFAULT_ACCOUNT, managed, owner_name};
 use cairn_policy::{CanonicalId, Identity};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, Outcome};
 use cairn_runtime::{Metrics, Tasks};
 use cairn_s3::code::Code;
 use cairn_s3::route::RequestTarget;
@@ -58,17 +58,19 @@ impl Gateway {
         let usage = Arc::clone(&self.logs.usage);
         let identities = Arc::clone(&self.identities);
         tasks.spawn_essential("remove usage metrics", async move {
-            let mut job = Job::new(
+            let job = Job::new(
                 "remove usage metrics",
                 Interval::ScaledBeat(PASS_INTERVAL),
                 AllGroups::new(usage.engine.buckets().meta(), topology),
                 DiskNeed::None,
             );
-            loop {
-                if let Err(error) = job.run(usage.remove_deleted(&identities)).await {
-                    tracing::debug!(%error, "failed to search for deleted subjects of metrics");
-                }
-            }
+            job.repeat((usage, identities), |(usage, identities), _| {
+                Box::pin(async move {
+                    usage.remove_deleted(identities).await?;
+                    Ok(Outcome::Done)
+                })
+            })
+            .await;
         });
     }
 }

@@ -8,7 +8,7 @@ use cairn_cluster_client::{Accounts, IdentityCache};
 use cairn_crypto::package::sealed_under;
 use cairn_crypto::{KeyRing, MasterKey, Purpose};
 use cairn_keys::ClusterKeys;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, JobResult, NoGroups, Outcome};
 use cairn_types::account::{AccessKeyId, AccountEntry, IssuedKey, SealedSecret};
 use cairn_types::namespace::{AccountMutation, ResealedKey};
 use futures::future::BoxFuture;
@@ -25,60 +25,62 @@ impl MasterKeys {
     pub fn keep_resealing(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let meta = self.meta.clone();
-            let cluster_keys = ClusterKeys::new(meta.clone(), Some(Arc::new(self.clone())), false);
-            let accounts = Accounts::new(meta.clone());
-            let cache = IdentityCache::new(meta);
-            let mut damaged = HashSet::new();
-            let mut job = Job::new(
+            let resealer = Resealer {
+                cluster_keys: ClusterKeys::new(meta.clone(), Some(Arc::new(self.clone())), false),
+                accounts: Accounts::new(meta.clone()),
+                cache: IdentityCache::new(meta),
+                keys: self,
+            };
+            let job = Job::new(
                 "reseal secrets",
                 Interval::Beat(BATCH_INTERVAL),
                 NoGroups,
                 DiskNeed::None,
-            );
-            loop {
-                let mut run = job.due().await;
-                if self.ring.ids().len() == 1 {
-                    run.stand_by();
-                    continue;
-                }
-                let target = self.holders().await.resealing_key();
-                let Some(target) = target.and_then(|id| self.ring.get(id)) else {
-                    run.stand_by();
-                    continue;
-                };
-                let key = target.id();
-                match run.perform(cluster_keys.reseal(&target)).await {
-                    Ok(0) => {}
-                    Ok(count) => {
-                        tracing::info!(count, %key, "sealed cluster keys with the new master key");
-                    }
-                    Err(error) => {
-                        tracing::warn!(%error, "failed to seal cluster keys again; retrying");
-                    }
-                }
-                let identities = match run.perform(cache.refresh()).await {
-                    Ok(identities) => identities,
-                    Err(error) => {
-                        tracing::warn!(%error, "failed to read the secrets to seal them again; retrying");
-                        continue;
-                    }
-                };
-                let keys = next_batch(&self.ring, &target, identities.entries(), &mut damaged);
-                let secrets = keys.len();
-                if secrets == 0 {
-                    continue;
-                }
-                match run
-                    .perform(accounts.change(AccountMutation::ResealKeys { keys }))
-                    .await
-                {
-                    Ok(()) => {
-                        tracing::info!(secrets, %key, "sealed secrets with the new master key");
-                    }
-                    Err(error) => tracing::warn!(%error, "failed to seal secrets again; retrying"),
-                }
-            }
+            )
+            .with_warning("failed to seal secrets again; retrying");
+            job.repeat((resealer, HashSet::new()), |(resealer, damaged), _| {
+                Box::pin(resealer.reseal_batch(damaged))
+            })
+            .await;
         })
+    }
+}
+
+/// Clients with which a gateway seals secrets again.
+struct Resealer {
+    keys: MasterKeys,
+    cluster_keys: ClusterKeys,
+    accounts: Accounts,
+    cache: IdentityCache,
+}
+
+impl Resealer {
+    async fn reseal_batch(&self, damaged: &mut HashSet<AccessKeyId>) -> JobResult {
+        let ring = &self.keys.ring;
+        if ring.ids().len() == 1 {
+            return Ok(Outcome::StandBy);
+        }
+        let target = self.keys.holders().await.resealing_key();
+        let Some(target) = target.and_then(|id| ring.get(id)) else {
+            return Ok(Outcome::StandBy);
+        };
+        let key = target.id();
+        // A failure of the cluster keys does not hold up the other secrets.
+        let of_cluster = self.cluster_keys.reseal(&target).await;
+        if let Ok(count @ 1..) = of_cluster {
+            tracing::info!(count, %key, "sealed cluster keys with the new master key");
+        }
+        let identities = self.cache.refresh().await?;
+        let keys = next_batch(ring, &target, identities.entries(), damaged);
+        let secrets = keys.len();
+        if secrets > 0 {
+            self.accounts
+                .change(AccountMutation::ResealKeys { keys })
+                .await?;
+            tracing::info!(secrets, %key, "sealed secrets with the new master key");
+        }
+        of_cluster.map_err(|error| Failure::of("cluster keys", error))?;
+        Ok(Outcome::Done)
     }
 }
 

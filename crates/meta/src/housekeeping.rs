@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_catalog::StoreError;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, JobResult, NoGroups, Outcome};
 use cairn_runtime::{Tasks, error_chain};
 use cairn_types::namespace::{DataMutation, Mutation};
 use futures::future::join_all;
@@ -48,84 +48,94 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
 
 /// Compares the node's clock with those of its peers, forever.
 async fn check_clock(node: Arc<Node>) {
-    let mut blocked_checks = 0_u32;
-    let mut wrong_checks = 0_u32;
-    let count = |checks: u32, again: bool| if again { checks.saturating_add(1) } else { 0 };
-    let mut job = Job::new(
+    let blocked_checks = 0_u32;
+    let wrong_checks = 0_u32;
+    let job = Job::new(
         "check the clock",
         Interval::Pause(CLOCK_INTERVAL),
         NoGroups,
         DiskNeed::None,
     );
-    loop {
-        if blocked_checks == 0 && wrong_checks == 0 && node.is_idle() {
-            job.wait_next(Interval::Beat(IDLE_CLOCK_INTERVAL));
-        }
-        let _run = job.due().await;
-        blocked_checks = count(blocked_checks, is_blocked_by_clock(&node));
-        if blocked_checks % CHECKS_BETWEEN_WARNINGS == 5 {
+    let state = (node, blocked_checks, wrong_checks);
+    job.repeat(state, |(node, blocked_checks, wrong_checks), run| {
+Box::pin(async move {
+        let count = |checks: u32, again: bool| if again { checks.saturating_add(1) } else { 0 };
+        *blocked_checks = count(*blocked_checks, is_blocked_by_clock(node));
+        if *blocked_checks % CHECKS_BETWEEN_WARNINGS == 5 {
             tracing::warn!(
                 "too few voters agree with this node's clock: the groups led by this node reject writes"
             );
         }
-        wrong_checks = count(wrong_checks, is_clock_wrong(&node));
-        if wrong_checks % CHECKS_BETWEEN_WARNINGS == 5 {
+        *wrong_checks = count(*wrong_checks, is_clock_wrong(node));
+        if *wrong_checks % CHECKS_BETWEEN_WARNINGS == 5 {
             tracing::warn!(
                 "this node's clock differs by more than 5 s from most metadata nodes: correct the clock; until then this node leads no group"
             );
         }
-        resign_if_clock_is_wrong(&node).await;
-    }
+        resign_if_clock_is_wrong(node).await;
+if *blocked_checks == 0 && *wrong_checks == 0 && node.is_idle() {
+run.wait_next(Interval::Beat(IDLE_CLOCK_INTERVAL));
+}
+Ok(Outcome::Done)
+})
+})
+.await;
 }
 
 /// Limits the feeds, and expires records and unfinished snapshots, forever.
 async fn do_chores(node: Arc<Node>) {
-    let mut totals = FeedTotals::default();
-    let mut job = Job::new(
+    let totals = FeedTotals::default();
+    let job = Job::new(
         "expire metadata records",
         Interval::ScaledBeat(CHORE_INTERVAL),
         NoGroups,
         DiskNeed::Awake,
-    );
-    loop {
-        let mut run = job.due().await;
-        let budget = node.space().feed_budget();
-        if let Err(error) = limit_feeds(&node, budget, &mut totals).await {
-            run.fail(&error);
-            tracing::warn!(error = error_chain(&error), "failed to measure the feeds");
-        }
-        for group in node.groups() {
-            if let Some(mut incoming) = group.incoming_snapshot() {
-                incoming.expire(node.clock().monotonic());
+    )
+    .with_warning("failed to expire records");
+    job.repeat((node, totals), |(node, totals), _| {
+        Box::pin(async move {
+            let budget = node.space().feed_budget();
+            let mut result = Ok(Outcome::Done);
+            if let Err(error) = limit_feeds(node, budget, totals).await {
+                result = Err(Failure::of("measure the feeds", error));
             }
-            if let Err(error) = expire_records(&node, &group).await {
-                run.fail_because(&error);
-                tracing::warn!(group = group.id().get(), error, "failed to expire records");
+            for group in node.groups() {
+                if let Some(mut incoming) = group.incoming_snapshot() {
+                    incoming.expire(node.clock().monotonic());
+                }
+                if let Err(error) = expire_records(node, &group).await {
+                    result = Err(Failure::of(format!("group {}", group.id()), error));
+                }
             }
-        }
-    }
+            result
+        })
+    })
+    .await;
 }
 
 /// Purges the logs, and reports tables that a snapshot could not read, forever.
 async fn keep_logs_short(node: Arc<Node>, log_bytes: u64) {
-    let mut job = Job::new(
+    let job = Job::new(
         "purge the metadata log",
         Interval::Pause(LOG_INTERVAL),
         NoGroups,
         DiskNeed::None,
     );
-    loop {
-        if node.is_idle() {
-            job.wait_next(Interval::Beat(IDLE_LOG_INTERVAL));
-        }
-        let _run = job.due().await;
-        purge_logs(&node, log_bytes).await;
-        for group in node.groups() {
-            if let Some(cause) = group.tables().take_snapshot_error() {
-                node.report_unreadable(&group, &cause);
+    job.repeat((node, log_bytes), |(node, log_bytes), run| {
+        Box::pin(async move {
+            let result = purge_logs(node, *log_bytes).await;
+            for group in node.groups() {
+                if let Some(cause) = group.tables().take_snapshot_error() {
+                    node.report_unreadable(&group, &cause);
+                }
             }
-        }
-    }
+            if node.is_idle() {
+                run.wait_next(Interval::Beat(IDLE_LOG_INTERVAL));
+            }
+            result
+        })
+    })
+    .await;
 }
 
 /// Whether this node cannot propose commands in some group only because of clock skew: it is the leader and
@@ -204,7 +214,8 @@ fn first_needed(node: &Node, group: &Group) -> u64 {
 /// Purges the oldest log entries until all logs together fit into `log_bytes`. Entries that are needed stay
 /// while the disk has room. Only entries that a snapshot covers can be purged, so a snapshot is taken first
 /// where necessary.
-async fn purge_logs(node: &Node, log_bytes: u64) {
+async fn purge_logs(node: &Node, log_bytes: u64) -> JobResult {
+    let mut result = Ok(Outcome::Done);
     let groups = node.groups();
     let sizes: Vec<LogSizes> = groups.iter().map(|group| group.log_sizes()).collect();
     let needed: Vec<u64> = groups
@@ -224,7 +235,8 @@ async fn purge_logs(node: &Node, log_bytes: u64) {
             trigger.purge_log(upto).await
         };
         if let Err(error) = triggered {
-            tracing::debug!(%error, group = group.id().get(), "failed to purge the Raft log");
+            result = Err(Failure::of(format!("group {}", group.id()), error));
         }
     }
+    result
 }

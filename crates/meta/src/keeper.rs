@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_rpc::turns::{Phase, get_turn};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_types::cluster::{ChosenVoters, MetaNode};
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::{Query, RootQuery, RootView, View, WorkRecord};
@@ -43,26 +43,29 @@ pub(crate) enum MemberSource {
 
 /// Reconciles the members until the node closes.
 pub(crate) async fn run(node: Arc<Node>, source: MemberSource) {
-    let mut keeper = Keeper {
+    let keeper = Keeper {
         node,
         source,
         announced: BTreeMap::new(),
         uneven_since: None,
     };
-    let mut job = Job::new(
+    let job = Job::new(
         "reconcile metadata members",
         Interval::Beat(CHECK_INTERVAL),
         NoGroups,
         DiskNeed::None,
-    );
-    loop {
-        job.wait_next(Interval::Beat(keeper.interval()));
-        let mut run = job.due().await;
-        if let Err(reason) = keeper.reconcile().await {
-            run.fail_because(&reason);
-            tracing::warn!(reason, "failed to reconcile group membership");
-        }
-    }
+    )
+    .first_after(Interval::Beat(keeper.interval()))
+    .with_warning("failed to reconcile group membership");
+    job.repeat(keeper, |keeper, run| {
+        Box::pin(async move {
+            let reconciled = keeper.reconcile().await;
+            run.wait_next(Interval::Beat(keeper.interval()));
+            reconciled?;
+            Ok(Outcome::Done)
+        })
+    })
+    .await;
 }
 
 /// Group, with the members that it should have.

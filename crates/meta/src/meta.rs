@@ -225,7 +225,7 @@ impl Meta {
             self.record(genesis, identity, &region).await?;
             // Activates the newest apply version now, so that even the first request can use all features.
             // After a failure, `upgrade::run` retries.
-            upgrade::activate(&self.node).await;
+            let _ = upgrade::activate(&self.node).await;
             Ok(())
         };
         let recorded = tokio::time::timeout(GENESIS_TIMEOUT, recording).await;

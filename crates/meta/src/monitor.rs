@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{GroupId, NodeId};
 use futures::future::join_all;
@@ -43,28 +43,32 @@ impl FailedChecks {
 
 /// Checks the registered metadata nodes and the groups until the node closes.
 pub(crate) async fn run(node: Arc<Node>) {
-    let mut peers = BTreeMap::new();
-    let mut leaders = FailedChecks::default();
-    let mut job = Job::new(
+    let peers = BTreeMap::new();
+    let leaders = FailedChecks::default();
+    let job = Job::new(
         "check metadata peers",
         Interval::Beat(CHECK_INTERVAL),
         NoGroups,
         DiskNeed::None,
     );
-    loop {
-        let _run = job.due().await;
-        // An unreadable topology is not logged here, because the keeper already reports it.
-        let Some(Ok(mut registered)) = node.root().map(|root| keeper::registered(&root)) else {
-            continue;
-        };
-        // A node that was removed from the cluster is expected to lose contact, so it logs no outages.
-        let Some(own) = registered.iter().position(|peer| peer.id == node.id()) else {
-            continue;
-        };
-        registered.swap_remove(own);
-        check_peers(&node, &registered, &mut peers).await;
-        check_leaders(&node, &mut leaders);
-    }
+    job.repeat((node, peers, leaders), |(node, peers, leaders), _| {
+        Box::pin(async move {
+            let Some(root) = node.root() else {
+                return Ok(Outcome::StandBy);
+            };
+            let mut registered = keeper::registered(&root)?;
+            drop(root);
+            // A node that was removed from the cluster is expected to lose contact, so it logs no outages.
+            let Some(own) = registered.iter().position(|peer| peer.id == node.id()) else {
+                return Ok(Outcome::StandBy);
+            };
+            registered.swap_remove(own);
+            check_peers(node, &registered, peers).await;
+            check_leaders(node, leaders);
+            Ok(Outcome::Done)
+        })
+    })
+    .await;
 }
 
 async fn check_peers(node: &Node, peers: &[MetaNode], failed: &mut BTreeMap<NodeId, FailedChecks>) {

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, Tasks, error_chain, threads};
+use cairn_runtime::{Metrics, Tasks, threads};
 use cairn_types::cluster::Controls;
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::time::Timestamp;

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, JobResult, NoGroups, Outcome};
 use cairn_types::cluster::Topology;
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::{
@@ -58,19 +58,24 @@ impl Gate {
 /// Retries `activate` until the rules of this release are active. Reports a fatal failure if the cluster
 /// activates rules that this release lacks. Runs until then.
 pub(crate) async fn run(node: Arc<Node>) {
-    let mut job = Job::new(
+    let job = Job::new(
         "activate the metadata format",
         Interval::Beat(ACTIVE_INTERVAL),
         NoGroups,
         DiskNeed::None,
-    );
-    while node.activated_version() <= APPLY_VERSION {
-        if node.apply_version() < APPLY_VERSION {
-            job.wait_next(Interval::Pause(ATTEMPT_INTERVAL));
-        }
-        let _run = job.due().await;
-        activate(&node).await;
-    }
+    )
+    .first_after(interval(&node));
+    job.repeat(&node, |node, run| {
+        Box::pin(async move {
+            let activated = activate(node).await;
+            if node.activated_version() > APPLY_VERSION {
+                return Ok(Outcome::Finished);
+            }
+            run.wait_next(interval(node));
+            activated
+        })
+    })
+    .await;
     node.failure().report(format!(
         "the cluster uses metadata format {}, but this release supports only formats up to {APPLY_VERSION}: run a newer \
          release",
@@ -78,9 +83,21 @@ pub(crate) async fn run(node: Arc<Node>) {
     ));
 }
 
+/// Returns the wait before the next attempt or check.
+fn interval(node: &Node) -> Interval {
+    if node.activated_version() > APPLY_VERSION {
+        Interval::NONE
+    } else if node.apply_version() < APPLY_VERSION {
+        Interval::Pause(ATTEMPT_INTERVAL)
+    } else {
+        Interval::Beat(ACTIVE_INTERVAL)
+    }
+}
+
 /// Activates as many versions as all processes support, and logs what holds back the next one. Does nothing
 /// unless this node leads the root group. The call can be repeated.
-pub(crate) async fn activate(node: &Node) {
+pub(crate) async fn activate(node: &Node) -> JobResult {
+    let mut result = Ok(Outcome::Done);
     let mut waiting_for = Vec::new();
     for version in node.apply_version() + 1..=APPLY_VERSION {
         let (Some(root), Some(term)) = (node.root(), node.term_as_root_leader()) else {
@@ -94,14 +111,17 @@ pub(crate) async fn activate(node: &Node) {
         if !waiting_for.is_empty() {
             break;
         }
-        // A proposal is also refused if a concurrent call is ahead, which is no reason to stop.
-        if propose(node, &root, version).await {
-            // A new store passes through all formats, which is no news.
-            if version == APPLY_VERSION || !is_new_cluster(node) {
+        match propose(node, &root, version).await {
+            Ok(()) if version == APPLY_VERSION || !is_new_cluster(node) => {
                 tracing::info!(version, "activated metadata format");
             }
-        } else if node.apply_version() < version {
-            break;
+            Err(failure) if node.apply_version() < version => {
+                result = Err(Failure::of(format!("format {version}"), failure));
+                break;
+            }
+            // A new store passes through all formats, which is no news. A proposal is also refused if a concurrent
+            // call is ahead, which is no reason to stop.
+            Ok(()) | Err(_) => {}
         }
     }
     waiting_for.truncate(REASONS_MAX);
@@ -113,6 +133,7 @@ pub(crate) async fn activate(node: &Node) {
         );
     }
     gate.waiting_for = waiting_for;
+    result
 }
 
 /// Stops waiting for a storage node that does not report. Returns `false` if the node is not registered.
@@ -199,10 +220,11 @@ async fn members(node: &Node) -> Vec<(NodeId, Option<u32>)> {
     join_all(versions).await
 }
 
-/// Proposes the activation of a version, and returns whether it was applied.
-async fn propose(node: &Node, root: &Group, version: u32) -> bool {
+/// Proposes the activation of a version, and waits until it is applied.
+async fn propose(node: &Node, root: &Group, version: u32) -> Result<(), Failure> {
     let mutation = Mutation::Root(RootMutation::ActivateApplyVersion { version });
-    matches!(node.propose_own(root, mutation).await, Ok(Ok(_)))
+    node.propose_own(root, mutation).await??;
+    Ok(())
 }
 
 fn topology(root: &Group) -> Option<Topology> {

@@ -1,26 +1,32 @@
 //! Runner of periodic background work.
 //!
-//! A [`Job`] declares its interval, the metadata groups that it watches, and its need for the disks. The job's loop
-//! keeps its own state, and leaves all waiting to the runner:
+//! A [`Job`] declares its interval, the metadata groups that it watches, and its need for the disks. Its work is a
+//! function that returns a [`JobResult`]. The runner owns the loop: it waits, calls the function, and records, counts
+//! and logs the result.
 //!
 //! ```text
-//! let mut job = Job::new("refresh quotas", Interval::Beat(INTERVAL), RootGroup::new(&meta), DiskNeed::None);
-//! loop {
-//!     if let Err(error) = job.run(quotas.refresh()).await {
-//!         tracing::debug!(%error, "failed to refresh the quotas");
-//!     }
-//! }
+//! let job = Job::new("refresh quotas", Interval::Beat(INTERVAL), RootGroup::new(&meta), DiskNeed::None);
+//! job.repeat(quotas, |quotas, _| {
+//!     Box::pin(async move {
+//!         quotas.refresh().await?;
+//!         Ok(Outcome::Done)
+//!     })
+//! })
+//! .await;
 //! ```
 //!
-//! The runner records each run for [`list`] and the metrics. It writes no log, because the level of a failure depends
-//! on the job.
+//! Most failures end with an election or a restart, so they are logged at debug level. A job that keeps failing logs
+//! one warning, and is in [`lasting_failures`], from which the status makes a finding.
 
 mod registry;
 #[cfg(test)]
 mod tests;
 
 use std::error::Error;
+use std::fmt::Display;
 use std::future::{pending, ready};
+use std::ops::ControlFlow;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,9 +34,45 @@ use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 use crate::{Backoff, disk_sleep, error_chain, millis, polling, timer_now};
 
+use registry::Entry;
 pub(crate) use registry::Registry;
-use registry::{Entry, Outcome};
-pub use registry::{JobError, JobStatus, list};
+pub use registry::{JobError, JobStatus, LastingFailure, lasting_failures, list};
+
+/// Time for which all runs must have failed before the failure counts as lasting. Far longer than a start, an election
+/// or the restart of a machine.
+const FAILURE_GRACE: Duration = Duration::from_mins(10);
+
+/// Number of runs that must have failed in a row before the failure counts as lasting.
+const LASTING_RUNS_MIN: u32 = 3;
+
+/// Longest interval of a job whose failure lasts, so that its finding ends soon after the cause.
+const RECOVERY_INTERVAL: Duration = Duration::from_mins(1);
+
+/// Shortest time between two warnings of one job about failures in a row.
+const WARNING_INTERVAL: Duration = Duration::from_mins(1);
+
+/// Result of a run.
+pub type JobResult = Result<Outcome, Failure>;
+
+type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// End of a run that has not failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    /// The work has succeeded.
+    Done,
+    /// The work is not due. The run is not counted, and a failing job stays failing.
+    NotDue,
+    /// This process has no such work at present, for example as a follower or between two scrubs. The run is not
+    /// counted, and the job is no longer failing.
+    StandBy,
+    /// The job will never have work again, and ends.
+    Finished,
+}
+
+/// Error of a run with all its causes, as text. Any error or text converts to it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Failure(String);
 
 /// Wait between the end of a run and the start of the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,7 +94,7 @@ pub enum DiskNeed {
     None,
     /// A run waits until the disks are awake, without waking them.
     Awake,
-    /// Like `Awake`, and no sleep begins during long work in [`Run::perform`] or [`Job::run`].
+    /// Like `Awake`, and no sleep begins during a long run.
     KeptAwake,
 }
 
@@ -74,27 +116,48 @@ pub trait WatchedGroups: Send {
 pub struct NoGroups;
 
 /// Periodic work. It is in the [`list`] of its process until it is dropped.
+#[must_use = "a job runs only in `repeat`"]
 pub struct Job<G = NoGroups> {
+    name: &'static str,
     interval: Interval,
-    groups: G,
     disks: DiskNeed,
     backoff: Option<Backoff>,
-    /// Replacement of `interval` for the next wait.
-    next_wait: Option<Interval>,
-    /// Minimum length of the next wait.
-    shortest_wait: Duration,
-    /// Number of failed runs at the start of the latest wait.
-    seen_failures: u64,
+    /// Message of the warning about a failure that has not lasted yet.
+    warning: Option<&'static str>,
+    has_own_finding: bool,
+    streak: Option<FailureStreak>,
+    run: Run<G>,
     entry: Arc<Entry>,
 }
 
-/// Run of a job, which ends when it is dropped. It has succeeded unless an error was recorded.
-#[must_use = "a run ends when it is dropped"]
-pub struct Run {
-    entry: Arc<Entry>,
-    disks: DiskNeed,
-    started: Instant,
-    outcome: Outcome,
+/// Access of a job's function to its groups and to the wait after the run.
+pub struct Run<G = NoGroups> {
+    groups: G,
+    /// Replacement of the interval for the next wait.
+    next_wait: Option<Interval>,
+    /// Minimum length of the next wait.
+    shortest_wait: Duration,
+}
+
+/// Failed runs since the last success.
+struct FailureStreak {
+    began: Instant,
+    runs: u32,
+    warned_at: Option<Instant>,
+    is_lasting: bool,
+}
+
+impl Failure {
+    /// Creates the failure of one part of a run, such as `bucket photos`.
+    pub fn of(part: impl Display, cause: impl Into<Self>) -> Self {
+        Self(format!("{part}: {}", cause.into().0))
+    }
+}
+
+impl<E: Into<Box<dyn Error>>> From<E> for Failure {
+    fn from(error: E) -> Self {
+        Self(error_chain(error.into().as_ref()))
+    }
 }
 
 impl Interval {
@@ -142,37 +205,201 @@ impl<G: WatchedGroups> Job<G> {
             ..JobStatus::default()
         };
         Self {
+            name,
             interval,
-            groups,
             disks,
             backoff: None,
-            next_wait: None,
-            shortest_wait: Duration::ZERO,
-            seen_failures: 0,
+            warning: None,
+            has_own_finding: false,
+            streak: None,
+            run: Run {
+                groups,
+                next_wait: None,
+                shortest_wait: Duration::ZERO,
+            },
             entry: Entry::register(status),
         }
     }
 
     /// Lets the first run begin without an interval.
-    #[must_use]
-    pub fn at_once(mut self) -> Self {
-        self.wait_next(Interval::NONE);
+    pub fn at_once(self) -> Self {
+        self.first_after(Interval::NONE)
+    }
+
+    /// Replaces the interval before the first run.
+    pub fn first_after(mut self, interval: Interval) -> Self {
+        self.run.wait_next(interval);
         self
     }
 
     /// Replaces the interval after each failed run by the next delay of `backoff`. A successful run resets it.
-    #[must_use]
     pub fn with_backoff(mut self, backoff: Backoff) -> Self {
         self.backoff = Some(backoff);
         self
     }
 
     /// Replaces the interval after each failed run by a pause of `delay`.
-    #[must_use]
     pub fn with_retry_delay(self, delay: Duration) -> Self {
         self.with_backoff(Backoff::new(delay, delay))
     }
 
+    /// Logs the first failure as a warning with `message`, and then one each minute. For a job whose failures are
+    /// unexpected even during an election.
+    pub fn with_warning(mut self, message: &'static str) -> Self {
+        self.warning = Some(message);
+        self
+    }
+
+    /// Leaves the job out of [`lasting_failures`], because each of its failures leads to a more exact finding.
+    pub fn with_own_finding(mut self) -> Self {
+        self.has_own_finding = true;
+        self
+    }
+
+    /// Calls `work` for each run, until it returns [`Outcome::Finished`] or the future is dropped. A run begins after
+    /// the interval, then a change of the watched groups, and then the waking of the disks.
+    ///
+    /// `state` holds all that the runs borrow or keep. An async closure could capture that, but the compiler cannot
+    /// prove its future to be `Send`.
+    pub fn repeat<'a, S, W>(self, state: S, work: W) -> BoxFuture<'a, ()>
+    where
+        G: 'a,
+        S: Send + 'a,
+        W: for<'r> FnMut(&'r mut S, &'r mut Run<G>) -> BoxFuture<'r, JobResult> + Send + 'a,
+    {
+        self.repeat_or_wake(state, |_| Box::pin(pending()), work)
+    }
+
+    /// Like [`repeat`](Self::repeat), but the future of `event` ends the wait for the interval early. That future must
+    /// be cancel safe.
+    pub fn repeat_or_wake<'a, S, E, W>(
+        mut self,
+        mut state: S,
+        mut event: E,
+        mut work: W,
+    ) -> BoxFuture<'a, ()>
+    where
+        G: 'a,
+        S: Send + 'a,
+        E: for<'r> FnMut(&'r mut S) -> BoxFuture<'r, ()> + Send + 'a,
+        W: for<'r> FnMut(&'r mut S, &'r mut Run<G>) -> BoxFuture<'r, JobResult> + Send + 'a,
+    {
+        Box::pin(async move {
+            loop {
+                let started = self.begin_run(event(&mut state)).await;
+                let result = self.disks.during(work(&mut state, &mut self.run)).await;
+                if self.end_run(started, result).is_break() {
+                    return;
+                }
+            }
+        })
+    }
+
+    /// Like [`repeat_or_wake`](Self::repeat_or_wake), for work that is not `Send`.
+    pub async fn repeat_locally(
+        mut self,
+        mut event: impl AsyncFnMut(),
+        mut work: impl AsyncFnMut(&mut Run<G>) -> JobResult,
+    ) {
+        loop {
+            let started = self.begin_run(event()).await;
+            let result = self.disks.during(Box::pin(work(&mut self.run))).await;
+            if self.end_run(started, result).is_break() {
+                return;
+            }
+        }
+    }
+
+    /// Waits until a run is due, and returns its start.
+    async fn begin_run(&mut self, event: impl Future<Output = ()>) -> Instant {
+        if let Some(deadline) = self.deadline() {
+            tokio::select! {
+                biased;
+                () = event => {}
+                () = sleep_until(deadline) => {}
+            }
+        }
+        self.run.next_wait = None;
+        self.run.shortest_wait = Duration::ZERO;
+        while !self.run.groups.needs_run().await {
+            self.interval.timer().await;
+        }
+        if self.disks != DiskNeed::None {
+            disk_sleep::until_awake().await;
+        }
+        self.entry.begin_run();
+        timer_now()
+    }
+
+    /// Records and logs the result of a run, and prepares the next wait.
+    fn end_run(&mut self, started: Instant, result: JobResult) -> ControlFlow<()> {
+        let duration = timer_now().saturating_duration_since(started);
+        self.entry.end_run(&result, duration);
+        match result {
+            Ok(Outcome::Finished) => return ControlFlow::Break(()),
+            Ok(Outcome::NotDue) => {}
+            Ok(Outcome::Done | Outcome::StandBy) => {
+                if self.streak.take().is_some_and(|streak| streak.is_lasting) {
+                    tracing::info!(job = self.name, "job no longer fails");
+                }
+                if let Some(backoff) = &mut self.backoff {
+                    backoff.reset();
+                }
+            }
+            Err(Failure(error)) => {
+                self.report_failure(&error);
+                self.run.groups.mark_changed();
+                let delay = self.backoff.as_mut().map(Backoff::next_delay);
+                self.run.next_wait = self.run.next_wait.or(delay.map(Interval::Pause));
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Logs a failure once, and marks the job when its failures have lasted.
+    fn report_failure(&mut self, error: &str) {
+        let now = timer_now();
+        let streak = self.streak.get_or_insert(FailureStreak {
+            began: now,
+            runs: 0,
+            warned_at: None,
+            is_lasting: false,
+        });
+        streak.runs = streak.runs.saturating_add(1);
+        let has_lasted =
+            streak.runs >= LASTING_RUNS_MIN && now >= streak.began + polling::scaled(FAILURE_GRACE);
+        let may_warn = streak
+            .warned_at
+            .is_none_or(|at| now >= at + WARNING_INTERVAL);
+        if has_lasted && !streak.is_lasting && !self.has_own_finding {
+            streak.is_lasting = true;
+            self.entry.mark_lasting();
+            tracing::warn!(job = self.name, error, "job keeps failing");
+        } else if may_warn && let Some(message) = self.warning {
+            streak.warned_at = Some(now);
+            tracing::warn!(error, "{message}");
+        } else {
+            tracing::debug!(job = self.name, error, "job failed");
+        }
+    }
+
+    /// Returns the end of the next wait; `None` if there is no wait.
+    fn deadline(&self) -> Option<Instant> {
+        let mut usual = self.interval;
+        let is_lasting = self.streak.as_ref().is_some_and(|streak| streak.is_lasting);
+        if is_lasting && usual.duration() > RECOVERY_INTERVAL {
+            usual = Interval::ScaledBeat(RECOVERY_INTERVAL);
+        }
+        let interval = self.run.next_wait.unwrap_or(usual);
+        if interval == Interval::NONE && self.run.shortest_wait.is_zero() {
+            return None;
+        }
+        let earliest = timer_now() + self.run.shortest_wait;
+        Some(interval.timer().deadline().max(earliest))
+    }
+}
+
+impl<G> Run<G> {
     /// Replaces the interval, or the backoff, for the next wait only.
     pub fn wait_next(&mut self, interval: Interval) {
         self.next_wait = Some(interval);
@@ -187,123 +414,70 @@ impl<G: WatchedGroups> Job<G> {
     pub fn groups(&mut self) -> &mut G {
         &mut self.groups
     }
+}
 
-    /// Waits until a run is [`due`](Self::due), and performs `work` as that run.
-    ///
-    /// # Errors
-    /// The error of `work`, which is also recorded.
+impl DiskNeed {
+    /// Performs the work of a run, and keeps the disks awake meanwhile if that is needed.
+    async fn during(self, work: impl Future<Output = JobResult>) -> JobResult {
+        match self {
+            Self::KeptAwake => disk_sleep::when_awake(work).await,
+            Self::None | Self::Awake => work.await,
+        }
+    }
+}
+
+// OLD INTERFACE
+#[expect(missing_docs, reason = "deleted once all callers are converted")]
+pub struct OldRun;
+#[expect(
+    missing_docs,
+    clippy::pedantic,
+    clippy::missing_errors_doc,
+    reason = "as above"
+)]
+impl<G: WatchedGroups> Job<G> {
+    pub fn wait_next(&mut self, interval: Interval) {
+        self.run.wait_next(interval);
+    }
+    pub fn wait_at_least(&mut self, duration: Duration) {
+        self.run.wait_at_least(duration);
+    }
+    pub fn groups(&mut self) -> &mut G {
+        self.run.groups()
+    }
     pub fn run<T, E: Error>(
         &mut self,
         work: impl Future<Output = Result<T, E>>,
     ) -> impl Future<Output = Result<T, E>> {
-        // Each future that passes the work on would otherwise have room for a copy.
         let work = Box::pin(work);
         async move { self.due().await.perform(work).await }
     }
-
-    /// Waits for the interval, then for a change of the watched groups, and then for the disks. The previous run must
-    /// have ended. Cancel safe, but a `Pause` begins again.
-    pub async fn due(&mut self) -> Run {
+    pub async fn due(&mut self) -> OldRun {
         self.due_or(pending()).await
     }
-
-    /// Like [`due`](Self::due), but `event` ends the wait for the interval early.
-    pub async fn due_or(&mut self, event: impl Future<Output = ()>) -> Run {
-        self.handle_outcome();
-        if let Some(deadline) = self.deadline() {
-            tokio::select! {
-                biased;
-                () = event => {}
-                () = sleep_until(deadline) => {}
-            }
-        }
-        self.next_wait = None;
-        self.shortest_wait = Duration::ZERO;
-        while !self.groups.needs_run().await {
-            self.interval.timer().await;
-        }
-        if self.disks != DiskNeed::None {
-            disk_sleep::until_awake().await;
-        }
-        self.entry.begin_run();
-        Run {
-            entry: Arc::clone(&self.entry),
-            disks: self.disks,
-            started: timer_now(),
-            outcome: Outcome::Succeeded,
-        }
-    }
-
-    /// Prepares the repetition of a failed run, or resets the backoff after a successful one.
-    fn handle_outcome(&mut self) {
-        let (failures, is_failing) = self.entry.failures();
-        if std::mem::replace(&mut self.seen_failures, failures) != failures {
-            self.groups.mark_changed();
-            let delay = self.backoff.as_mut().map(Backoff::next_delay);
-            self.next_wait = self.next_wait.or(delay.map(Interval::Pause));
-        } else if !is_failing && let Some(backoff) = &mut self.backoff {
-            backoff.reset();
-        }
-    }
-
-    /// Returns the end of the next wait; `None` if there is no wait.
-    fn deadline(&self) -> Option<Instant> {
-        let interval = self.next_wait.unwrap_or(self.interval);
-        if interval == Interval::NONE && self.shortest_wait.is_zero() {
-            return None;
-        }
-        let earliest = timer_now() + self.shortest_wait;
-        Some(interval.timer().deadline().max(earliest))
+    pub async fn due_or(&mut self, event: impl Future<Output = ()>) -> OldRun {
+        self.begin_run(event).await;
+        OldRun
     }
 }
-
-impl Run {
-    /// Performs the work of the run, or one part of it.
-    ///
-    /// # Errors
-    /// The error of `work`, which is also recorded.
+#[expect(
+    missing_docs,
+    clippy::pedantic,
+    clippy::missing_errors_doc,
+    reason = "as above"
+)]
+impl OldRun {
     pub fn perform<T, E: Error>(
         &mut self,
         work: impl Future<Output = Result<T, E>>,
     ) -> impl Future<Output = Result<T, E>> {
-        let work = Box::pin(work);
-        async move {
-            let result = match self.disks {
-                DiskNeed::KeptAwake => disk_sleep::when_awake(work).await,
-                DiskNeed::None | DiskNeed::Awake => work.await,
-            };
-            if let Err(error) = &result {
-                self.fail(error);
-            }
-            result
-        }
+        Box::pin(work)
     }
-
-    /// Records an error with all its causes. The last one of a run is kept.
-    pub fn fail(&mut self, error: &dyn Error) {
-        self.fail_because(&error_chain(error));
-    }
-
-    /// Like [`fail`](Self::fail), for a failure that is only a text.
-    pub fn fail_because(&mut self, reason: &str) {
-        self.outcome = Outcome::Failed(reason.to_owned());
-    }
-
-    /// Ends a run that has only found that its work is not due. It is not counted, and a failing job stays failing.
-    pub fn skip(mut self) {
-        self.outcome = Outcome::Skipped;
-    }
-
-    /// Ends a run because this process has no such work at present, for example as a follower or between two
-    /// scrubs. It is not counted, and the job is no longer failing.
-    pub fn stand_by(mut self) {
-        self.outcome = Outcome::StoodBy;
-    }
+    pub fn fail(&mut self, _: &dyn Error) {}
+    pub fn fail_because(&mut self, _: &str) {}
+    pub fn skip(self) {}
+    pub fn stand_by(self) {}
 }
-
-impl Drop for Run {
-    fn drop(&mut self) {
-        let duration = timer_now().saturating_duration_since(self.started);
-        self.entry.end_run(&self.outcome, duration);
-    }
+impl Drop for OldRun {
+    fn drop(&mut self) {}
 }

@@ -13,9 +13,8 @@ use cairn_config::store_wide::{Area, Values};
 use cairn_config::{Config, Keep, Period, RemoteBucket};
 use cairn_keys::Keys;
 use cairn_runtime::Mutex;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, WatchedGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, Outcome, WatchedGroups};
 use cairn_types::cluster::MetaNode;
-use cairn_types::namespace::SETTINGS_VERSION;
 use futures::future::{BoxFuture, join_all};
 
 use crate::change::{Change, Trial};
@@ -200,24 +199,28 @@ impl Keeper {
     /// Refreshes after each change of the root group, and regularly while something is unresolved. Runs forever.
     pub fn run(self: Arc<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let mut job = Job::new(
+            let job = Job::new(
                 "follow the store's settings",
                 Interval::ScaledBeat(REFRESH_INTERVAL),
                 RootGroup::new(&self.storage.meta),
                 DiskNeed::None,
             )
-            .with_retry_delay(RETRY_INTERVAL);
-            loop {
-                let mut run = job.due().await;
-                if let Err(error) = run.perform(self.refresh()).await {
-                    tracing::debug!(%error, "failed to read the store's settings");
-                } else if let Some(fault) = self.view().faults.into_values().next() {
-                    run.fail_because(&fault);
-                } else if self.awaits_agreement(&self.progress.lock().await.record) {
-                    // A node can come back, or this one can be elected, without a change of the root group.
-                    job.groups().mark_changed();
-                }
-            }
+            .with_retry_delay(RETRY_INTERVAL)
+            .with_own_finding();
+            job.repeat(self, |keeper, run| {
+                Box::pin(async move {
+                    keeper.refresh().await?;
+                    if let Some(fault) = keeper.view().faults.into_values().next() {
+                        return Err(fault.into());
+                    }
+                    if keeper.awaits_agreement(&keeper.progress.lock().await.record) {
+                        // A node can come back, or this one can be elected, without a change of the root group.
+                        run.groups().mark_changed();
+                    }
+                    Ok(Outcome::Done)
+                })
+            })
+            .await;
         })
     }
 
@@ -232,12 +235,9 @@ impl Keeper {
             if self.is_alone() {
                 return true;
             }
-            // Earlier releases never agree, and delete by their own settings.
-            let may_be_agreed = match (self.storage.read_sealed().await, self.has_format().await) {
-                (Ok(record), Ok(has_format)) => !has_format || record.has_agreed(Area::Backup),
-                _ => false,
-            };
-            may_be_agreed && self.survey().await.differences(Area::Backup).is_empty()
+            let stored = self.storage.read_sealed().await;
+            stored.is_ok_and(|record| record.has_agreed(Area::Backup))
+                && self.survey().await.differences(Area::Backup).is_empty()
         })
     }
 
@@ -350,9 +350,6 @@ impl Keeper {
 
     /// Stores the pins of each area on which all metadata nodes agree.
     async fn adopt(&self, progress: &mut Progress) -> Result<(), ChangeError> {
-        if !self.has_format().await? {
-            return Ok(());
-        }
         let mut next = progress.record.clone();
         if !progress.has_checked_restore {
             self.notice_restore(&mut next).await?;
@@ -431,9 +428,5 @@ impl Keeper {
                 && (!record.has_agreed(area) || !record.unadopted(area, &self.pins).is_empty())
         };
         matches!(self.kind, ProcessKind::Meta(_)) && Area::ALL.into_iter().any(is_open)
-    }
-
-    async fn has_format(&self) -> Result<bool, ChangeError> {
-        Ok(self.storage.meta.apply_version().await? >= SETTINGS_VERSION)
     }
 }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use anyhow::Result;
 use cairn_admin_api::status::ServerStatus;
 use cairn_cluster_client::{MetaClient, TopologyCache};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_startup::keys::master_key::Secrets;
 use cairn_status::monitor::Monitor;
 use cairn_storage::Storage;
@@ -73,19 +73,18 @@ impl Supervisor {
         disk_sleep: Option<Duration>,
     ) -> anyhow::Error {
         let mut idle = IdleTimer::start();
-        let mut job = Job::new(
+        let mut fatal = None;
+        let job = Job::new(
             "check the directories",
             Interval::Beat(ROUND_INTERVAL),
             NoGroups,
             DiskNeed::None,
         );
-        loop {
-            let mut run = job.due().await;
+        job.repeat_locally(std::future::pending::<()>, async |_| {
             if let Err(error) = self.run_round(secrets).await {
-                run.fail(error.as_ref());
-                return error;
+                fatal = Some(error);
+                return Ok(Outcome::Finished);
             }
-            drop(run);
             if let Some(longest) = disk_sleep
                 && idle.has_expired()
                 && self.may_sleep(monitor)
@@ -93,7 +92,10 @@ impl Supervisor {
                 self.sleep(longest).await;
                 idle = IdleTimer::start();
             }
-        }
+            Ok(Outcome::Done)
+        })
+        .await;
+        fatal.expect("the job finishes only after an error")
     }
 
     /// Brings replicas, roster and status in line with the directories.

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use cairn_config::{Config, LoadedFile, Role};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{Tasks, error_chain, threads};
 use cairn_status::inspect::SelfChecks;
 use cairn_types::mode::Mode;
@@ -50,22 +50,23 @@ pub fn watch(config: &Config, role: Option<Role>, checks: &SelfChecks, tasks: &T
 impl FileWatch {
     async fn run(self, disks: DiskNeed) {
         let interval = Interval::ScaledBeat(CHECK_INTERVAL);
-        let mut job = Job::new("check the configuration file", interval, NoGroups, disks);
-        let mut seen = None;
-        let mut judged = None;
-        loop {
-            let _run = job.due().await;
-            let file = self.file.clone();
-            let present = threads::spawn_blocking(move || file.fingerprint())
-                .await
-                .ok();
-            if std::mem::replace(&mut seen, present) != present {
-                job.wait_next(Interval::Pause(SETTLE_INTERVAL));
-            } else if judged != present {
-                let would_start = self.judge().await;
-                judged = present.filter(|_| would_start);
-            }
-        }
+        let job = Job::new("check the configuration file", interval, NoGroups, disks);
+        let seen = None;
+        let judged = None;
+        job.repeat((self, seen, judged), |(check, seen, judged), run| {
+            Box::pin(async move {
+                let file = check.file.clone();
+                let present = Some(threads::spawn_blocking(move || file.fingerprint()).await?);
+                if std::mem::replace(seen, present) != present {
+                    run.wait_next(Interval::Pause(SETTLE_INTERVAL));
+                } else if *judged != present {
+                    let would_start = check.judge().await;
+                    *judged = present.filter(|_| would_start);
+                }
+                Ok(Outcome::Done)
+            })
+        })
+        .await;
     }
 
     /// Publishes what a restart would make of the file. Returns whether it would succeed. A failure may end without

@@ -17,7 +17,7 @@ use cairn_admin_api::status::{
 use cairn_census::reports::Counts;
 use cairn_cluster_client::RepeatedQueries;
 use cairn_keys::Keys;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Mutex, SharedClock, millis, random};
 use cairn_types::cluster::DiskState;
@@ -198,51 +198,52 @@ impl Monitor {
 
     async fn keep_checking(&self) {
         let queries = RepeatedQueries::new(&self.inspector.meta);
-        let mut job = Job::new(
+        let job = Job::new(
             "check the status",
             Interval::ScaledBeat(CHECK_INTERVAL),
             queries,
             DiskNeed::None,
         )
         .at_once();
-        loop {
-            let _run = job.due().await;
-            if self.inspector.keys.serves_s3 {
-                self.traffic.sample();
-            }
-            let inspector = self.inspector.querying_with(job.groups().next_round());
-            let status = self.status_from(&inspector).await;
-            self.periodic.send_replace(Some(Arc::new(status)));
-        }
+        job.repeat(self, |monitor, run| {
+            Box::pin(async move {
+                if monitor.inspector.keys.serves_s3 {
+                    monitor.traffic.sample();
+                }
+                let inspector = monitor.inspector.querying_with(run.groups().next_round());
+                let status = monitor.status_from(&inspector).await;
+                monitor.periodic.send_replace(Some(Arc::new(status)));
+                Ok(Outcome::Done)
+            })
+        })
+        .await;
     }
 
     /// Stores samples of usage while this process leads the root group. Follows the wall clock, as the samples do,
     /// which also goes on while the machine is suspended.
     async fn keep_history(&self) {
-        let mut looked_ms = self.clock.now().as_millis();
-        let mut job = Job::new(
+        let looked_ms = self.clock.now().as_millis();
+        let job = Job::new(
             "record usage",
             Interval::ScaledBeat(CHECK_INTERVAL),
             NoGroups,
             DiskNeed::Awake,
         );
-        loop {
-            let mut run = job.due().await;
-            let now = self.clock.now().as_millis();
-            if now.abs_diff(looked_ms) < millis(HISTORY_INTERVAL) {
-                run.skip();
-                continue;
-            }
-            looked_ms = now;
-            let status = self.recent().await;
-            if self.inspector.is_root_leader(&status)
-                && let Err(error) = run
-                    .perform(history::record(&self.inspector.meta, &status))
-                    .await
-            {
-                tracing::info!(%error, "postponed a sample of usage");
-            }
-        }
+        job.repeat((self, looked_ms), |(monitor, looked_ms), _| {
+            Box::pin(async move {
+                let now = monitor.clock.now().as_millis();
+                if now.abs_diff(*looked_ms) < millis(HISTORY_INTERVAL) {
+                    return Ok(Outcome::NotDue);
+                }
+                *looked_ms = now;
+                let status = monitor.recent().await;
+                if monitor.inspector.is_root_leader(&status) {
+                    history::record(&monitor.inspector.meta, &status).await?;
+                }
+                Ok(Outcome::Done)
+            })
+        })
+        .await;
     }
 
     fn add_times(&self, findings: &mut [Finding]) {

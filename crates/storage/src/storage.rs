@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cairn_cluster_client::TopologyCache;
 use cairn_cluster_client::shards::SharedDisk;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{Metrics, Mutex, SharedClock, Tasks};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{ClusterId, DiskId, NodeId};
@@ -354,24 +354,25 @@ impl Storage {
         let slot = Arc::clone(slot);
         let disks = Arc::clone(&self.disks);
         self.tasks.spawn_essential("disk-collect", async move {
-            let mut job = Job::new(
+            let job = Job::new(
                 "compact disks",
                 Interval::Pause(COLLECT_INTERVAL),
                 NoGroups,
                 DiskNeed::Awake,
             );
-            loop {
-                let mut run = job.due().await;
-                let Ok(shards) = slot.shards() else {
-                    run.stand_by();
-                    continue;
-                };
-                let share = disks.topology.get().map_or(FULL_SHARE, |topology| {
-                    topology.current().controls().repair_share_percent
-                });
-                // Errors can be ignored here, because they were logged when they occurred.
-                let _ = run.perform(shards.reclaim(share)).await;
-            }
+            job.repeat((slot, disks), |(slot, disks), _| {
+                Box::pin(async move {
+                    let Ok(shards) = slot.shards() else {
+                        return Ok(Outcome::StandBy);
+                    };
+                    let share = disks.topology.get().map_or(FULL_SHARE, |topology| {
+                        topology.current().controls().repair_share_percent
+                    });
+                    shards.reclaim(share).await?;
+                    Ok(Outcome::Done)
+                })
+            })
+            .await;
         });
     }
 }

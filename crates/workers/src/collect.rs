@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use cairn_cluster_client::{Blobs, MutateError, QueryError, ShardError};
 use cairn_runtime::Mutex;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, JobResult, NoGroups, Outcome};
 use cairn_types::id::{BlobId, DiskId, GroupId};
 use cairn_types::time::Timestamp;
 
@@ -175,31 +175,36 @@ impl<'a> Round<'a> {
 /// Raises the horizons and clears removed placement groups every `interval`, forever. A blob younger than `age` does
 /// not count as an orphan.
 pub(crate) async fn run(workers: &Workers, interval: Duration, age: Duration) {
-    let mut job = Job::new(
+    let job = Job::new(
         "collect orphans",
         Interval::Pause(interval),
         NoGroups,
         DiskNeed::Awake,
     );
-    loop {
-        let mut run = job.due().await;
-        if let Err(error) = run.perform(raise_horizons(workers, age)).await {
-            tracing::debug!(%error, "failed to raise the collection horizons");
-        }
-        if !may_collect(workers) {
-            continue;
-        }
-        let round = Round::begin(workers, age).await;
-        for disk in &workers.topology.current().topology().disks {
-            if let Err(error) = run.perform(round.clear_removed_groups(disk.id)).await {
-                tracing::debug!(%error, disk = %disk.id, "failed to collect the orphans of a disk");
-            }
+    job.repeat(workers, move |workers, _| {
+        Box::pin(collect_orphans(workers, age))
+    })
+    .await;
+}
+
+async fn collect_orphans(workers: &Workers, age: Duration) -> JobResult {
+    let mut result = raise_horizons(workers, age).await;
+    if !may_collect(workers) {
+        return result;
+    }
+    let round = Round::begin(workers, age).await;
+    for disk in &workers.topology.current().topology().disks {
+        match round.clear_removed_groups(disk.id).await {
+            // The operator or a backup has postponed the work.
+            Ok(()) | Err(CollectError::Off | CollectError::Leased) => {}
+            Err(error) => result = Err(Failure::of(format!("disk {}", disk.id), error)),
         }
     }
+    result
 }
 
 /// Raises the horizons of the groups that this process is responsible for, unless the collector is off.
-async fn raise_horizons(workers: &Workers, age: Duration) -> Result<(), QueryError> {
+async fn raise_horizons(workers: &Workers, age: Duration) -> JobResult {
     let groups = workers.responsibilities();
     if groups.is_empty()
         || workers
@@ -209,17 +214,25 @@ async fn raise_horizons(workers: &Workers, age: Duration) -> Result<(), QueryErr
             .controls()
             .is_collector_off
     {
-        return Ok(());
+        return Ok(Outcome::Done);
     }
+    let mut result = Ok(Outcome::Done);
     for group in groups {
         // If this fails, condemning blobs is still safe. But the group keeps a row for each condemned blob
         // until the horizon has been raised.
-        if let Ok(horizon) = time_before(&workers.blobs, group, age).await
-            && let Err(error) = workers.blobs.raise_horizon(group, horizon).await
-        {
-            tracing::debug!(%error, %group, "failed to raise the collection horizon");
+        if let Err(error) = raise_horizon(workers, group, age).await {
+            result = Err(Failure::of(
+                format!("raise the horizon of group {group}"),
+                error,
+            ));
         }
     }
+    result
+}
+
+async fn raise_horizon(workers: &Workers, group: GroupId, age: Duration) -> Result<(), Failure> {
+    let horizon = time_before(&workers.blobs, group, age).await?;
+    workers.blobs.raise_horizon(group, horizon).await?;
     Ok(())
 }
 

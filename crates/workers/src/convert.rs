@@ -19,7 +19,7 @@ use cairn_cluster_client::{
     Blobs, Changes, MetaClient, MutateError, QueryError, ShardClient, TopologyCache, WorkRecords,
 };
 use cairn_engine::{RecodeError, Recoded};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, Outcome};
 use cairn_runtime::{Backoff, Metrics, polling};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{BlobId, Epoch, GroupId, PoolId};
@@ -146,16 +146,14 @@ impl Converter {
     /// Runs rounds until the future is dropped.
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let mut fallback = Pass::default();
-            let mut retiring = Pass::default();
-            let mut pool = KnownPool {
+            let passes = (Pass::default(), Pass::default());
+            let pool = KnownPool {
                 id: PoolId::new(0),
                 since: Duration::ZERO,
             };
-            let mut stalls = BACKOFF;
-            let mut has_maintenance = false;
+            let stalls = BACKOFF;
             let interval = Interval::ScaledBeat(IDLE_INTERVAL);
-            let mut job = Job::new(
+            let job = Job::new(
                 "convert objects",
                 interval,
                 Changes::new(&self.meta),
@@ -163,33 +161,34 @@ impl Converter {
             )
             .at_once()
             .with_retry_delay(IDLE_INTERVAL);
-            loop {
-                let mut run = job.due().await;
-                let is_responsible = (self.is_responsible)(GroupId::ROOT);
-                if is_responsible && !has_maintenance {
-                    has_maintenance = self.meta.has_maintenance().await.unwrap_or(false);
-                }
-                if !(is_responsible && has_maintenance) {
-                    run.stand_by();
-                    continue;
-                }
-                let started = self.now();
-                let round = self.run_round(&mut fallback, &mut retiring, &mut pool, job.groups());
-                match run.perform(round).await {
-                    Ok(RoundResult::Worked) => {
-                        stalls.reset();
-                        self.pause_for_share(self.now().saturating_sub(started))
-                            .await;
-                        job.wait_next(Interval::NONE);
-                    }
-                    Ok(RoundResult::Stalled) => job.wait_next(Interval::Pause(stalls.next_delay())),
-                    Ok(RoundResult::Idle) => {}
-                    Err(error) => {
-                        // Elections cause these errors, and the metadata nodes report their own problems.
-                        tracing::debug!(reason = &error as &dyn Error, "failed to convert blobs");
-                    }
-                }
-            }
+            let state = (self, passes, pool, stalls);
+            job.repeat(
+                state,
+                |(converter, (fallback, retiring), pool, stalls), run| {
+                    Box::pin(async move {
+                        if !(converter.is_responsible)(GroupId::ROOT) {
+                            return Ok(Outcome::StandBy);
+                        }
+                        let started = converter.now();
+                        let round = converter.run_round(fallback, retiring, pool, run.groups());
+                        match round.await? {
+                            RoundResult::Worked => {
+                                stalls.reset();
+                                converter
+                                    .pause_for_share(converter.now().saturating_sub(started))
+                                    .await;
+                                run.wait_next(Interval::NONE);
+                            }
+                            RoundResult::Stalled => {
+                                run.wait_next(Interval::Pause(stalls.next_delay()));
+                            }
+                            RoundResult::Idle => {}
+                        }
+                        Ok(Outcome::Done)
+                    })
+                },
+            )
+            .await;
         })
     }
 

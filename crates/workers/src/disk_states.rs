@@ -11,7 +11,7 @@ use std::time::Duration;
 use cairn_cluster_client::shards::DiskSummary;
 use cairn_cluster_client::topology::Layout;
 use cairn_runtime::Mutex;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_types::cluster::{DiskCondition, DiskHealth, StorageNode};
 use cairn_types::id::{DiskId, NodeId};
 use cairn_types::namespace::{MaintenanceMutation, RootMutation};
@@ -224,39 +224,43 @@ pub(crate) async fn run(term: &Term<'_>) {
 /// Queries all nodes in rounds. A node that hangs does not delay the rounds, and is left out until its query
 /// has timed out.
 async fn query_nodes(term: &Term<'_>) {
-    let mut reports = NodeReports::default();
-    let mut queries = FuturesUnordered::new();
-    let mut pending = BTreeSet::new();
-    let mut job = Job::new(
+    let reports = NodeReports::default();
+    let queries = FuturesUnordered::new();
+    let pending = BTreeSet::new();
+    let job = Job::new(
         "follow the states of disks",
         Interval::Beat(QUERY_INTERVAL),
         NoGroups,
         DiskNeed::None,
     )
     .at_once();
-    loop {
-        let _run = job.due().await;
-        let layout = term.topology.current();
-        for node in &layout.topology().nodes {
-            if pending.insert(node.id) {
-                queries.push(query(term, Arc::clone(&layout), node.clone()));
+    let state = (term, reports, queries, pending);
+    job.repeat(state, |(term, reports, queries, pending), run| {
+        Box::pin(async move {
+            let layout = term.topology.current();
+            for node in &layout.topology().nodes {
+                if pending.insert(node.id) {
+                    queries.push(query(term, Arc::clone(&layout), node.clone()));
+                }
             }
-        }
-        let replies = async {
-            while let Some((node, report)) = queries.next().await {
-                pending.remove(&node);
-                reports.record(node, report);
+            let replies = async {
+                while let Some((node, report)) = queries.next().await {
+                    pending.remove(&node);
+                    reports.record(node, report);
+                }
+            };
+            // Queries that are still open continue in the next round.
+            let _ = tokio::time::timeout(ROUND_TIMEOUT, replies).await;
+            let layout = term.topology.current();
+            let now = term.now();
+            term.disks.update(&layout, reports, term.absences, now);
+            if pending.is_empty() && term.disks.is_idle(now) {
+                run.wait_next(Interval::Beat(IDLE_QUERY_INTERVAL));
             }
-        };
-        // Queries that are still open continue in the next round.
-        let _ = tokio::time::timeout(ROUND_TIMEOUT, replies).await;
-        let layout = term.topology.current();
-        let now = term.now();
-        term.disks.update(&layout, &mut reports, term.absences, now);
-        if pending.is_empty() && term.disks.is_idle(now) {
-            job.wait_next(Interval::Beat(IDLE_QUERY_INTERVAL));
-        }
-    }
+            Ok(Outcome::Done)
+        })
+    })
+    .await;
 }
 
 async fn query(term: &Term<'_>, layout: Arc<Layout>, node: StorageNode) -> (NodeId, NodeReport) {

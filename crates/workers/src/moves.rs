@@ -19,10 +19,10 @@ use std::time::Duration;
 use cairn_census::filling;
 use cairn_census::reports::Obstacle;
 use cairn_cluster_client::topology::Layout;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, JobResult, NoGroups, Outcome, Run};
 use cairn_types::cluster::{DiskHealth, PlacementGroup};
 use cairn_types::id::{DiskId, Epoch};
-use cairn_types::namespace::{LARGE_TOPOLOGY_VERSION, MaintenanceMutation};
+use cairn_types::namespace::MaintenanceMutation;
 
 use crate::coordinator::{StepError, Term};
 use crate::disk_states::until_change;
@@ -36,48 +36,65 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval of searches for fences that an earlier coordinator has left behind.
 const LEFTOVER_INTERVAL: Duration = Duration::from_mins(1);
 
+/// State that the search for moves carries over from one round to the next.
+#[derive(Default)]
+struct MovePlanner {
+    rebalancer: Rebalancer,
+    losses: Losses,
+    marked_at: Option<(Epoch, u64)>,
+    /// Time of the next search for leftover fences.
+    leftovers_due: Duration,
+}
+
+impl MovePlanner {
+    async fn run_round(&mut self, term: &Term<'_>, run: &mut Run) -> JobResult {
+        if term.now() >= self.leftovers_due {
+            empty::lift_leftover_fences(term).await?;
+            self.leftovers_due = term.now() + LEFTOVER_INTERVAL;
+        }
+        if term.is_paused() {
+            term.progress
+                .set_obstacles(&term.topology.current(), Vec::new());
+            return Ok(Outcome::Done);
+        }
+        let started = term.now();
+        let epoch = term.topology.current().topology().epoch;
+        replace_leaving_members(term, &mut self.losses).await?;
+        mark_filled_groups(term, &mut self.marked_at).await?;
+        self.rebalancer.run_round(term).await?;
+        if term.topology.current().topology().epoch == epoch {
+            run.wait_at_least(term.since(started) * PAUSE_PER_SEARCH_TIME);
+        }
+        Ok(Outcome::Done)
+    }
+}
+
 /// Opens moves, forever.
 pub(crate) async fn run(term: &Term<'_>) {
-    let mut changes = term.disks.changes();
-    let mut rebalancer = Rebalancer::default();
-    let mut losses = Losses::default();
-    let mut marked_at = None;
-    let mut leftovers_due = Duration::ZERO;
-    let mut job = Job::new(
+    let changes = term.disks.changes();
+    let job = Job::new(
         "plan moves",
         Interval::Beat(SEARCH_INTERVAL),
         NoGroups,
         DiskNeed::None,
     )
     .at_once();
-    loop {
-        let mut run = job.due_or(until_change(&mut changes)).await;
-        let round = async {
-            if term.now() >= leftovers_due {
-                empty::lift_leftover_fences(term).await?;
-                leftovers_due = term.now() + LEFTOVER_INTERVAL;
-            }
-            if term.is_paused() {
-                term.progress
-                    .set_obstacles(&term.topology.current(), Vec::new());
-                return Ok(());
-            }
-            let started = term.now();
-            let epoch = term.topology.current().topology().epoch;
-            replace_leaving_members(term, &mut losses).await?;
-            mark_filled_groups(term, &mut marked_at).await?;
-            rebalancer.run_round(term).await?;
-            if term.topology.current().topology().epoch == epoch {
-                job.wait_at_least(term.since(started) * PAUSE_PER_SEARCH_TIME);
-            }
-            Ok::<(), StepError>(())
-        };
-        if let Err(error) = run.perform(round).await {
-            tracing::debug!(%error, "failed to open a move");
-            // The failed step may have left a fence behind.
-            leftovers_due = Duration::ZERO;
-        }
-    }
+    let state = (term, changes, MovePlanner::default());
+    job.repeat_or_wake(
+        state,
+        |(_, changes, _)| Box::pin(until_change(changes)),
+        |(term, _, planner), run| {
+            Box::pin(async move {
+                let result = planner.run_round(term, run).await;
+                if result.is_err() {
+                    // The failed step may have left a fence behind.
+                    planner.leftovers_due = Duration::ZERO;
+                }
+                result
+            })
+        },
+    )
+    .await;
 }
 
 /// Returns whether the data on a disk is not expected back: the disk has failed, or it is gone and the
@@ -193,7 +210,7 @@ async fn mark_filled_groups(
     }
     let sizes = census.member_bytes();
     let changes = filling::flag_changes(&layout, &|id| sizes.get(&id.get()).copied().unwrap_or(0));
-    if !changes.is_empty() && term.meta.apply_version().await? >= LARGE_TOPOLOGY_VERSION {
+    if !changes.is_empty() {
         term.change_all(&changes, &|_| {}).await?;
         tracing::info!(
             count = changes.len(),

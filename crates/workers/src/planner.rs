@@ -13,7 +13,7 @@ use cairn_census::profiles;
 use cairn_census::restore::RestoreState;
 use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{Changes, MetaClient, ShardClient, TopologyCache, WorkRecords};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, Outcome};
 use cairn_types::cluster::Profile;
 use cairn_types::id::{DiskId, GroupId, PoolId};
 use futures::future::BoxFuture;
@@ -29,9 +29,6 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 /// Number of rounds for which the set of disks must stay unchanged before the planner selects a profile or
 /// adds groups. The delay lets storage nodes that are started together all register first.
 const STABLE_ROUNDS: u32 = 4;
-
-/// While planning keeps failing, a warning is logged once per this many rounds.
-const ROUNDS_PER_WARNING: u32 = 60;
 
 /// Plans pools and placement groups for a cluster whose disks may be added at any time.
 pub struct Planner {
@@ -68,7 +65,6 @@ struct RoundHistory {
     disks: Vec<(DiskId, String)>,
     /// Number of rounds since `disks` changed.
     stable_rounds: u32,
-    failed_rounds: u32,
     /// Pools that can get no new groups on `disks`.
     complete_pools: BTreeSet<PoolId>,
     /// Number of groups that get new blobs. When it falls, there is room for new ones.
@@ -85,43 +81,35 @@ impl Planner {
     /// trying until more are added.
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let mut history = RoundHistory::default();
+            let history = RoundHistory::default();
             let interval = Interval::ScaledBeat(IDLE_INTERVAL);
-            let mut job = Job::new(
+            let job = Job::new(
                 "plan the use of disks",
                 interval,
                 Changes::new(&self.meta),
                 DiskNeed::None,
             )
-            .at_once();
-            loop {
-                let mut run = job.due().await;
-                if !(self.is_responsible)(GroupId::ROOT) {
-                    history = RoundHistory::default();
-                    job.wait_next(Interval::Beat(PLANNING_INTERVAL));
-                    run.stand_by();
-                    continue;
-                }
-                let may_be_outdated = job.groups().take(GroupId::ROOT);
-                let result = self.run_round(&mut history, may_be_outdated).await;
-                match result.inspect_err(|error| run.fail(error)) {
-                    Ok(RoundResult::Finished) => {
-                        history.failed_rounds = 0;
-                        continue;
+            .at_once()
+            .with_warning("failed to plan the placement of new objects");
+            job.repeat((self, history), |(planner, history), run| {
+                Box::pin(async move {
+                    if !(planner.is_responsible)(GroupId::ROOT) {
+                        *history = RoundHistory::default();
+                        run.wait_next(Interval::Beat(PLANNING_INTERVAL));
+                        return Ok(Outcome::StandBy);
                     }
-                    Ok(RoundResult::Unfinished) => history.failed_rounds = 0,
-                    Err(error) => {
-                        if history.failed_rounds.is_multiple_of(ROUNDS_PER_WARNING) {
-                            let reason = &error as &dyn std::error::Error;
-                            tracing::warn!(reason, "failed to plan the placement of new objects");
-                        }
-                        history.failed_rounds += 1;
+                    let may_be_outdated = run.groups().take(GroupId::ROOT);
+                    let result = planner.run_round(history, may_be_outdated).await;
+                    if !matches!(result, Ok(RoundResult::Finished)) {
+                        run.groups().reset();
+                        // Not a beat, because the number of rounds measures for how long the disks have been stable.
+                        run.wait_next(Interval::Pause(PLANNING_INTERVAL));
                     }
-                }
-                job.groups().reset();
-                // Not a beat, because the number of rounds measures for how long the disks have been stable.
-                job.wait_next(Interval::Pause(PLANNING_INTERVAL));
-            }
+                    result?;
+                    Ok(Outcome::Done)
+                })
+            })
+            .await;
         })
     }
 
@@ -181,9 +169,6 @@ impl Planner {
     /// Requests the conversion of all buckets, unless one is unfinished: that one begins again by itself when the
     /// write pool changes. A restore requests its own at its end.
     async fn request_conversion(&self) -> Result<(), PlanningError> {
-        if !self.meta.has_maintenance().await? {
-            return Ok(());
-        }
         let records = WorkRecords::new(self.meta.clone());
         let restore = RestoreState::load(&records).await?;
         let unfinished = Conversions::load(&records).await?.unfinished();

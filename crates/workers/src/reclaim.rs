@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cairn_cluster_client::{Changes, QueryError};
 use cairn_runtime::Backoff;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, Outcome};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::data::FreedBlob;
 
@@ -50,41 +50,43 @@ struct FreedListCursor {
 /// Removes freed blobs every `interval`, forever. Pauses less while it finds some, and not at all while there
 /// is a backlog.
 pub(crate) async fn run(workers: &Workers, interval: Duration) {
-    let mut remover = ShardRemover::new(workers.clock.clone());
-    let mut cursors: HashMap<GroupId, FreedListCursor> = HashMap::new();
-    let mut job = Job::new(
+    let remover = ShardRemover::new(workers.clock.clone());
+    let cursors: HashMap<GroupId, FreedListCursor> = HashMap::new();
+    let job = Job::new(
         "remove deleted data",
         Interval::Beat(interval),
         Changes::new(&workers.meta),
         DiskNeed::None,
     )
     .at_once();
-    loop {
-        let mut run = job.due().await;
-        let mut pause = interval;
-        let groups = workers.responsibilities();
-        cursors.retain(|group, _| groups.contains(group));
-        for group in groups {
-            let cursor = cursors.entry(group).or_default();
-            if !job.groups().take(group) && cursor.is_empty {
-                continue;
+    let state = (workers, interval, remover, cursors);
+    job.repeat(state, |(workers, interval, remover, cursors), run| {
+        Box::pin(async move {
+            let mut result = Ok(Outcome::Done);
+            let mut pause = *interval;
+            let groups = workers.responsibilities();
+            cursors.retain(|group, _| groups.contains(group));
+            for group in groups {
+                let cursor = cursors.entry(group).or_default();
+                if !run.groups().take(group) && cursor.is_empty {
+                    continue;
+                }
+                cursor.is_empty = false;
+                match run_round(workers, remover, cursor, group).await {
+                    Ok(longest) => pause = pause.min(longest),
+                    Err(error) => result = Err(Failure::of(format!("group {group}"), error)),
+                }
             }
-            cursor.is_empty = false;
-            match run
-                .perform(run_round(workers, &mut remover, cursor, group))
-                .await
-            {
-                Ok(longest) => pause = pause.min(longest),
-                Err(error) => tracing::debug!(%error, %group, "failed to reclaim freed blobs"),
-            }
-        }
-        let has_more = remover.catch_up(workers).await;
-        job.wait_next(if has_more || pause.is_zero() {
-            Interval::NONE
-        } else {
-            Interval::Beat(pause)
-        });
-    }
+            let has_more = remover.catch_up(workers).await;
+            run.wait_next(if has_more || pause.is_zero() {
+                Interval::NONE
+            } else {
+                Interval::Beat(pause)
+            });
+            result
+        })
+    })
+    .await;
 }
 
 /// Reclaims one page of a group's freed blobs. Returns the longest pause that may follow.

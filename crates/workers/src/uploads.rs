@@ -12,7 +12,7 @@ use cairn_cluster_client::{
 };
 use cairn_lifecycle::{Configuration, UnreadableDocument};
 use cairn_runtime::Metrics;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, JobResult, NoGroups, Outcome};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{ListUploads, ListedUpload, UploadKey};
@@ -94,31 +94,28 @@ impl UploadExpiry {
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let interval = (self.abort_after / 4).clamp(SEARCH_INTERVALS.0, SEARCH_INTERVALS.1);
-            let mut job = Job::new(
+            let job = Job::new(
                 "abort forgotten uploads",
                 Interval::Pause(interval),
                 NoGroups,
                 DiskNeed::KeptAwake,
             )
             .at_once();
-            loop {
-                if let Err(error) = job.run(self.search()).await {
-                    tracing::debug!(%error, "failed to search for forgotten uploads");
-                }
-            }
+            job.repeat(self, |expiry, _| Box::pin(expiry.search()))
+                .await;
         })
     }
 
-    async fn search(&self) -> Result<(), QueryError> {
+    async fn search(&self) -> JobResult {
         let layout = self.topology.refresh().await?;
         // Restored metadata may show an upload as open that was completed later.
         if layout.controls().is_collector_off || layout.controls().is_quiet {
-            return Ok(());
+            return Ok(Outcome::Done);
         }
         if self.is_default && !self.applies_default().await? {
-            return Ok(());
+            return Ok(Outcome::Done);
         }
-        let mut result = Ok(());
+        let mut result = Ok(Outcome::Done);
         for &group in &layout.topology().data_groups {
             if (self.is_responsible)(group) {
                 result = result.and(self.search_group(group).await);
@@ -129,21 +126,22 @@ impl UploadExpiry {
 
     /// Whether the default time applies. Enables it in a store without buckets, which has no upload to lose, because
     /// the creation of a store can be interrupted before its record is written.
-    async fn applies_default(&self) -> Result<bool, QueryError> {
+    async fn applies_default(&self) -> Result<bool, Failure> {
         let records = WorkRecords::new(self.meta.clone());
         if records.get(DEFAULT_RECORD).await?.is_some() {
             return Ok(records.get(LONGER_RECORD).await?.is_none());
         }
         let buckets = Buckets::new(self.meta.clone());
         let is_empty = buckets.all(None).try_next().await?.is_none();
-        if is_empty && let Err(error) = Self::enable_default(&self.meta).await {
-            tracing::debug!(%error, "failed to enable the default for forgotten uploads");
+        if is_empty {
+            Self::enable_default(&self.meta).await?;
         }
         Ok(false)
     }
 
-    /// Visits the buckets of a group that have open uploads.
-    async fn search_group(&self, group: GroupId) -> Result<(), QueryError> {
+    /// Visits the buckets of a group that have open uploads. A failure in one does not hold up the others.
+    async fn search_group(&self, group: GroupId) -> JobResult {
+        let mut result = Ok(Outcome::Done);
         let buckets = Buckets::new(self.meta.clone());
         let schedule = Schedule::new(self.meta.clone());
         let uploads = Uploads::new(buckets.clone());
@@ -159,10 +157,10 @@ impl UploadExpiry {
                 .search_bucket(&uploads, group, &bucket, &mut deadlines)
                 .await
             {
-                tracing::debug!(%error, bucket = %bucket.name, "failed to abort forgotten uploads");
+                result = Err(Failure::of(format!("bucket {}", bucket.name), error));
             }
         }
-        Ok(())
+        result
     }
 
     /// Returns the rules of a bucket that take precedence over `abort_after`.

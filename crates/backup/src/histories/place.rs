@@ -18,11 +18,11 @@ use anyhow::{Context, Result};
 use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord, place_of_tier};
 use cairn_cluster_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_meta::BackupStore;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{Mutex, polling};
 use cairn_s3_client::is_key_refusal;
 use cairn_types::id::GroupId;
-use cairn_types::namespace::{Control, MaintenanceMutation, QUIET_VERSION};
+use cairn_types::namespace::{Control, MaintenanceMutation};
 use cairn_workers::IsResponsible;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
@@ -177,33 +177,35 @@ impl Place {
     pub(super) async fn watch(self: Arc<Self>, is_responsible: IsResponsible) {
         let connection = self.connection.get().expect("connected before the task");
         let clock = connection.meta.clock();
-        let mut seen = None;
-        let mut due = Duration::ZERO;
-        let mut job = Job::new(
+        let seen = None;
+        let due = Duration::ZERO;
+        let job = Job::new(
             "confirm the use of shared places",
             Interval::ScaledBeat(LEADER_INTERVAL),
             NoGroups,
             DiskNeed::Awake,
         )
-        .at_once();
-        loop {
-            let mut run = job.due().await;
-            if !is_responsible(GroupId::ROOT) {
-                seen = None;
-                run.stand_by();
-                continue;
-            }
-            let is_quiet = self.is_paused();
-            if seen.replace(is_quiet) == Some(is_quiet) && clock.monotonic() < due {
-                run.skip();
-                continue;
-            }
-            // The status has the obstacles, and the users of the place report its failures.
-            if let Err(error) = run.perform(self.refusal(Access::Watch)).await {
-                tracing::debug!(%error, place = self.location, "failed to confirm a mark");
-            }
-            due = clock.monotonic() + polling::scaled(CHECK_INTERVAL);
-        }
+        .at_once()
+        .with_own_finding();
+        let state = (&self, clock, is_responsible, seen, due);
+        job.repeat(state, |(place, clock, is_responsible, seen, due), _| {
+            Box::pin(async move {
+                if !is_responsible(GroupId::ROOT) {
+                    *seen = None;
+                    return Ok(Outcome::StandBy);
+                }
+                let is_quiet = place.is_paused();
+                if seen.replace(is_quiet) == Some(is_quiet) && clock.monotonic() < *due {
+                    return Ok(Outcome::NotDue);
+                }
+                // The status has the obstacles, and the users of the place report its failures.
+                let checked = Box::pin(place.refusal(Access::Watch)).await;
+                *due = clock.monotonic() + polling::scaled(CHECK_INTERVAL);
+                checked.map_err(|error| Failure::of(&place.location, error))?;
+                Ok(Outcome::Done)
+            })
+        })
+        .await;
     }
 
     /// Returns the reason why the store must not access the place in this way now, if there is one.
@@ -261,9 +263,6 @@ impl Place {
                 self.watch_while_quiet(connection).await?;
             }
             return Ok(Some(QUIET.to_owned()));
-        }
-        if meta.apply_version().await? < QUIET_VERSION {
-            return Ok(None);
         }
         let name = self.name();
         let history = History::load(records).await?;

@@ -11,10 +11,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_cluster_client::reports::WriteHealth;
 use cairn_cluster_client::{Blobs, MutateError, QueryError};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{self, DiskNeed, Interval, Job, JobResult, NoGroups};
 use cairn_runtime::{Metrics, error_chain, random};
 use cairn_types::id::{BlobId, GroupId};
-use cairn_types::namespace::{Refusal, WRITE_PROBE_VERSION};
+use cairn_types::namespace::Refusal;
 use cairn_types::object::Extent;
 use cairn_types::storage_class::StorageClass;
 use futures::future::BoxFuture;
@@ -91,6 +91,16 @@ enum ProbeError {
 
 struct ProbeBody(Option<Bytes>);
 
+/// Results of the earlier probes.
+struct ProbeHistory {
+    /// Time of the first of the failures in a row, on the monotonic clock.
+    failing_since: Option<Duration>,
+    scope: Scope,
+    has_passed: bool,
+    /// Whether nothing has failed since the last probe began.
+    is_routine: bool,
+}
+
 impl WriteProbe {
     /// Creates the probe of an engine, which publishes its results in `health` once `run` is called.
     pub fn new(observed: &Engine, health: watch::Sender<WriteHealth>) -> Self {
@@ -119,50 +129,67 @@ impl WriteProbe {
     /// that long too. A refusal by the collection horizon is published at once.
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let shared = &self.observed.shared;
-            let mut failing_since = None;
-            let mut scope = Scope::All;
-            let mut has_passed = false;
+            let history = ProbeHistory {
+                failing_since: None,
+                scope: Scope::All,
+                has_passed: false,
+                is_routine: false,
+            };
             let interval = Interval::Pause(RETRY_INTERVAL + PROBE_INTERVAL);
-            let mut job = Job::new("probe writes", interval, NoGroups, DiskNeed::Awake).at_once();
-            loop {
-                let mut is_routine = has_passed;
-                let suspicion = async {
-                    sleep(RETRY_INTERVAL).await;
-                    if has_passed {
-                        shared.write_failed.notified().await;
-                    }
-                    is_routine = false;
-                };
-                let mut run = job.due_or(suspicion).await;
-                scope = if is_routine { scope.next() } else { Scope::All };
-                if *self.health.borrow() == WriteHealth::Unsuspected {
-                    self.publish(WriteHealth::Probing);
-                }
-                let mut result = self.probe(scope).await;
-                if matches!(result, Err(ProbeError::Overtaken(_))) {
-                    // The process may have been paused between write and commit.
-                    result = self.probe(scope).await;
-                }
-                let now = shared.clock.monotonic();
-                failing_since = result.is_err().then(|| failing_since.unwrap_or(now));
-                let has_lasted =
-                    failing_since.is_some_and(|since| now >= since + shared.config.disk_timeout);
-                let is_known = matches!(*self.health.borrow(), WriteHealth::Failing(_));
-                self.publish(match &result {
-                    Err(error)
-                        if is_known || has_lasted || matches!(error, ProbeError::Overtaken(_)) =>
-                    {
-                        WriteHealth::Failing(error.describe())
-                    }
-                    Err(_) | Ok(_) => WriteHealth::Unsuspected,
-                });
-                if let Err(error) = &result {
-                    run.fail(error);
-                }
-                has_passed = matches!(result, Ok(Outcome::Passed));
-            }
+            let job = Job::new("probe writes", interval, NoGroups, DiskNeed::Awake)
+                .at_once()
+                .with_own_finding();
+            job.repeat_or_wake(
+                (self, history),
+                |(probe, history)| Box::pin(probe.until_suspicion(history)),
+                |(probe, history), _| Box::pin(probe.probe_and_publish(history)),
+            )
+            .await;
         })
+    }
+
+    /// Waits for a reason to probe all groups before the routine probe is due. Cancel safe.
+    async fn until_suspicion(&self, history: &mut ProbeHistory) {
+        sleep(RETRY_INTERVAL).await;
+        if history.has_passed {
+            self.observed.shared.write_failed.notified().await;
+        }
+        history.is_routine = false;
+    }
+
+    async fn probe_and_publish(&self, history: &mut ProbeHistory) -> JobResult {
+        let shared = &self.observed.shared;
+        history.scope = if history.is_routine {
+            history.scope.next()
+        } else {
+            Scope::All
+        };
+        if *self.health.borrow() == WriteHealth::Unsuspected {
+            self.publish(WriteHealth::Probing);
+        }
+        let mut result = self.probe(history.scope).await;
+        if matches!(result, Err(ProbeError::Overtaken(_))) {
+            // The process may have been paused between write and commit.
+            result = self.probe(history.scope).await;
+        }
+        let now = shared.clock.monotonic();
+        let failing_since = result
+            .is_err()
+            .then(|| history.failing_since.unwrap_or(now));
+        let has_lasted =
+            failing_since.is_some_and(|since| now >= since + shared.config.disk_timeout);
+        let is_known = matches!(*self.health.borrow(), WriteHealth::Failing(_));
+        self.publish(match &result {
+            Err(error) if is_known || has_lasted || matches!(error, ProbeError::Overtaken(_)) => {
+                WriteHealth::Failing(error.describe())
+            }
+            Err(_) | Ok(_) => WriteHealth::Unsuspected,
+        });
+        history.failing_since = failing_since;
+        history.has_passed = matches!(result, Ok(Outcome::Passed));
+        history.is_routine = history.has_passed;
+        result?;
+        Ok(jobs::Outcome::Done)
     }
 
     fn publish(&self, health: WriteHealth) {
@@ -180,9 +207,6 @@ impl WriteProbe {
     async fn probe(&self, scope: Scope) -> Result<Outcome, ProbeError> {
         let shared = &self.engine.shared;
         let steps = async {
-            if shared.meta.apply_version().await? < WRITE_PROBE_VERSION {
-                return Ok(Outcome::Skipped);
-            }
             shared.shards.adopt_states(&self.observed.shared.shards);
             let layout = shared.topology.current();
             let choice = choose_in(shared, &layout, StorageClass::Standard);

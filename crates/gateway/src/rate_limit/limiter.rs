@@ -16,12 +16,11 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use cairn_cluster_client::{Buckets, MetaClient, QueryError, Quotas, RootGroup};
 use cairn_identity::{Signer, managed};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, Outcome};
 use cairn_runtime::phases::{self, Phase};
 use cairn_runtime::{Metrics, Tasks};
 use cairn_types::account::CanonicalId;
 use cairn_types::id::{BucketId, Epoch};
-use cairn_types::namespace::IDENTITY_VERSION;
 use cairn_types::namespace::quota::OwnerQuotas;
 use cairn_types::settings::Quota;
 use quick_cache::sync::Cache;
@@ -112,18 +111,20 @@ impl RateLimiter {
         let shared = Arc::clone(&self.shared);
         tasks.spawn_essential("watch quotas", async move {
             let quotas = Quotas::new(Buckets::new(shared.meta.clone()));
-            let mut job = Job::new(
+            let job = Job::new(
                 "refresh quotas",
                 Interval::Beat(REFRESH_INTERVAL),
                 RootGroup::new(&shared.meta),
                 DiskNeed::None,
             )
             .at_once();
-            loop {
-                if let Err(error) = job.run(shared.refresh(&quotas)).await {
-                    tracing::debug!(%error, "failed to refresh the quotas of accounts");
-                }
-            }
+            job.repeat((shared, quotas), |(shared, quotas), _| {
+                Box::pin(async move {
+                    shared.refresh(quotas).await?;
+                    Ok(Outcome::Done)
+                })
+            })
+            .await;
         });
     }
 
@@ -273,9 +274,7 @@ impl std::fmt::Debug for RateLimiter {
 impl SharedLimiter {
     async fn refresh(&self, quotas: &Quotas) -> Result<(), QueryError> {
         let known = self.accounts.load().epoch;
-        // Metadata nodes of older releases reject the query.
-        let is_supported = known.get() > 0 || self.meta.apply_version().await? >= IDENTITY_VERSION;
-        if is_supported && let Some(changed) = quotas.fetch_all(known).await? {
+        if let Some(changed) = quotas.fetch_all(known).await? {
             self.accounts.store(Arc::new(changed));
         }
         Ok(())

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, JobResult, NoGroups, Outcome};
 use cairn_runtime::{Mutex, millis};
 use tokio::sync::Notify;
 
@@ -20,6 +21,9 @@ const SAMPLE_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Time for which uses are collected before they are stored.
 const BATCH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Longest wait for a use, which ends the wait at once.
+const IDLE_INTERVAL: Duration = Duration::from_hours(1);
 
 /// Pause after a failure to store uses.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
@@ -82,25 +86,42 @@ impl IdentityService {
     }
 
     pub(super) async fn store_uses_forever(self) {
+        let job = Job::new(
+            "store last uses",
+            Interval::Pause(IDLE_INTERVAL),
+            NoGroups,
+            DiskNeed::None,
+        );
+        job.repeat_or_wake(
+            self,
+            |service| Box::pin(service.shared.pending_uses.added.notified()),
+            |service, _| Box::pin(service.store_uses()),
+        )
+        .await;
+    }
+
+    async fn store_uses(&self) -> JobResult {
         let pending = &self.shared.pending_uses;
-        loop {
-            pending.added.notified().await;
-            tokio::time::sleep(BATCH_INTERVAL).await;
-            while let Some(batch) = pending.take_batch() {
-                let stored = self.change_without_barrier(|transaction| {
-                    batch
-                        .iter()
-                        .try_for_each(|(holder_id, uses)| merge(transaction, holder_id, uses))
-                });
-                if let Err(error) = stored.await {
-                    tracing::debug!(%error, "failed to store last uses");
-                    for (holder_id, uses) in batch {
-                        pending.add(&holder_id, uses.by_id);
-                    }
-                    tokio::time::sleep(RETRY_INTERVAL).await;
+        if pending.by_holder.lock().is_empty() {
+            return Ok(Outcome::NotDue);
+        }
+        tokio::time::sleep(BATCH_INTERVAL).await;
+        while let Some(batch) = pending.take_batch() {
+            let stored = self.change_without_barrier(|transaction| {
+                batch
+                    .iter()
+                    .try_for_each(|(holder_id, uses)| merge(transaction, holder_id, uses))
+            });
+            if let Err(error) = stored.await {
+                for (holder_id, uses) in batch {
+                    pending.add(&holder_id, uses.by_id);
                 }
+                // Each further use ends the runner's wait, so the pause is part of the run.
+                tokio::time::sleep(RETRY_INTERVAL).await;
+                return Err(error.into());
             }
         }
+        Ok(Outcome::Done)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::millis;
 use http::{HeaderValue, StatusCode};
 use serde_json::{Value, json};
@@ -47,38 +47,61 @@ enum Lease {
     Rejected,
 }
 
+/// Token that was read last, and the state of its renewal.
+struct Renewal {
+    token: Option<HeaderValue>,
+    lease: Lease,
+    /// Time of the next renewal, on the monotonic clock.
+    due: Duration,
+    has_failed: bool,
+}
+
 impl Vault {
     /// Renews the token that is in the file, and reports its state. Runs forever.
     pub(crate) async fn keep_token(&self, report: &(dyn Fn(Option<TokenTrouble>) + Send + Sync)) {
-        let mut known = None;
-        let mut lease = Lease::Unknown;
-        let mut due = Duration::ZERO;
-        let mut job = Job::new(
+        let renewal = Renewal {
+            token: None,
+            lease: Lease::Unknown,
+            due: Duration::ZERO,
+            has_failed: false,
+        };
+        let job = Job::new(
             "renew the token for Vault",
             Interval::ScaledBeat(FILE_INTERVAL),
             NoGroups,
             DiskNeed::None,
         )
         .at_once();
-        loop {
-            let mut run = job.due().await;
-            if let Ok(token) = run.perform(self.token()).await {
-                if known.as_ref() != Some(&token) {
-                    lease = Lease::Unknown;
-                    due = Duration::ZERO;
+        job.repeat((self, report, renewal), |(vault, report, renewal), _| {
+            Box::pin(async move {
+                let token = vault.token().await;
+                let token = token.inspect_err(|_| report(Some(TokenTrouble::Unreadable)))?;
+                vault.renew_if_due(renewal, token).await;
+                report(renewal.lease.trouble(vault.clock.now().as_millis()));
+                if renewal.has_failed {
+                    return Err("Vault does not look the token up".into());
                 }
-                if self.clock.monotonic() >= due {
-                    let renewed = self.renew(&token, lease).await;
-                    lease = renewed.unwrap_or(lease);
-                    let pause = lease.pause(renewed.is_some(), self.clock.now().as_millis());
-                    due = self.clock.monotonic() + pause;
-                }
-                known = Some(token);
-                report(lease.trouble(self.clock.now().as_millis()));
-            } else {
-                report(Some(TokenTrouble::Unreadable));
-            }
+                Ok(Outcome::Done)
+            })
+        })
+        .await;
+    }
+
+    async fn renew_if_due(&self, renewal: &mut Renewal, token: HeaderValue) {
+        if renewal.token.as_ref() != Some(&token) {
+            renewal.lease = Lease::Unknown;
+            renewal.due = Duration::ZERO;
         }
+        if self.clock.monotonic() >= renewal.due {
+            let renewed = self.renew(&token, renewal.lease).await;
+            renewal.has_failed = renewed.is_none();
+            renewal.lease = renewed.unwrap_or(renewal.lease);
+            let pause = renewal
+                .lease
+                .pause(renewed.is_some(), self.clock.now().as_millis());
+            renewal.due = self.clock.monotonic() + pause;
+        }
+        renewal.token = Some(token);
     }
 
     /// Looks the token up, and renews it if it is renewable. Returns `None` if Vault fails.

@@ -97,11 +97,6 @@ async fn ship_if_due(shipper: &mut Shipper, pace: &mut Pace) -> JobResult {
         pace.was_leader = is_leader;
         pace.due = clock.monotonic();
     }
-    if shipper.backup.config.store.is_paused() {
-        shipper.backup.update(|now| now.status.log_error.clear());
-        pace.due = clock.monotonic();
-        return Ok(Outcome::StandBy);
-    }
     let status = shipper.backup.progress().status.clone();
     let had_failed = !status.log_error.is_empty();
     let is_early =

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_rpc::bytes::from_u128;
-use cairn_runtime::jobs::{DiskNeed, Job, NoGroups};
+use cairn_runtime::Backoff;
+use cairn_runtime::jobs::{DiskNeed, Job, JobResult, NoGroups, Outcome};
 use cairn_types::id::{GroupId, NodeId};
 use futures::future::join_all;
 
@@ -41,79 +42,94 @@ struct Snapshotter {
     rejected: Option<String>,
 }
 
+/// Timing of the rounds.
+struct Pace {
+    /// Number and start of the stream at the last round.
+    seen_stream: Option<(u64, u64)>,
+    /// Time of the next routine round, on the monotonic clock.
+    due: Duration,
+    is_retry_costly: bool,
+    backoff: Backoff,
+}
+
 /// Runs forever.
 pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
-    let clock = Arc::clone(node.clock());
     // A trial restore that a crash interrupted must not keep its space.
     drop(Scratch::create(node.dir().join(TRIAL_DIRECTORY)));
-    let config = backup.config.clone();
-    let mut seen_stream = None;
-    let mut due = Duration::ZERO;
-    let mut is_retry_costly = false;
-    let mut backoff = Backup::backoff(RETRY_INTERVAL);
-    let mut snapshotter = Snapshotter {
-        node,
-        backup: Arc::clone(&backup),
-        rejected: None,
+    let pace = Pace {
+        seen_stream: None,
+        due: Duration::ZERO,
+        is_retry_costly: false,
+        backoff: Backup::backoff(RETRY_INTERVAL),
     };
-    let interval = poll_interval(&snapshotter.node);
-    let mut job = Job::new(
+    let job = Job::new(
         "snapshot the metadata",
-        interval,
+        poll_interval(&node),
         NoGroups,
         DiskNeed::KeptAwake,
-    );
-    loop {
-        job.wait_next(poll_interval(&snapshotter.node));
-        let mut run = job.due().await;
-        let (stream, is_snapshot_requested, status) = {
-            let mut progress = backup.progress();
-            let stream = progress
-                .unbroken_from
-                .map(|cut| (progress.stream_number, cut));
-            let is_requested = progress.status.requested_ms > progress.status.served_ms;
-            if stream.is_none() {
-                run.stand_by();
-                continue;
-            }
-            // The trial restore for a request must include the changes before the request.
-            if is_requested && progress.shipped_ms < progress.status.requested_ms {
-                run.skip();
-                continue;
-            }
-            let is_snapshot_requested = std::mem::take(&mut progress.is_snapshot_requested);
-            (stream, is_snapshot_requested, progress.status.clone())
-        };
-        let is_requested = status.requested_ms > status.served_ms;
-        if std::mem::take(&mut backup.progress().is_look_up_due) && !is_retry_costly {
-            due = Duration::ZERO;
+    )
+    .with_own_finding();
+    let snapshotter = Snapshotter {
+        node,
+        backup,
+        rejected: None,
+    };
+    job.repeat((snapshotter, pace), |(snapshotter, pace), run| {
+        Box::pin(async move {
+            let result = snapshot_if_due(snapshotter, pace).await;
+            run.wait_next(poll_interval(&snapshotter.node));
+            result
+        })
+    })
+    .await;
+}
+
+async fn snapshot_if_due(snapshotter: &mut Snapshotter, pace: &mut Pace) -> JobResult {
+    let node = Arc::clone(&snapshotter.node);
+    let backup = Arc::clone(&snapshotter.backup);
+    let clock = node.clock();
+    let (stream, is_snapshot_requested, status) = {
+        let mut progress = backup.progress();
+        let stream = progress
+            .unbroken_from
+            .map(|cut| (progress.stream_number, cut));
+        let is_requested = progress.status.requested_ms > progress.status.served_ms;
+        if stream.is_none() {
+            return Ok(Outcome::StandBy);
         }
-        if stream == seen_stream && !is_requested && clock.monotonic() < due {
-            run.skip();
-            continue;
+        // The trial restore for a request must include the changes before the request.
+        if is_requested && progress.shipped_ms < progress.status.requested_ms {
+            return Ok(Outcome::NotDue);
         }
-        seen_stream = stream;
-        let node = Arc::clone(&snapshotter.node);
-        let result = tokio::select! {
-            result = run.perform(snapshotter.round(is_snapshot_requested, is_requested)) => Some(result),
-            () = until_history_changes(&backup, &node) => None,
-        };
-        // The present writer repeats what is missing, and reports the result.
-        let Some(result) = result.filter(|_| backup.is_writer()) else {
-            backup.update(|progress| progress.status.activity.clear());
-            run.stand_by();
-            continue;
-        };
-        is_retry_costly = result.is_err() && !backup.progress().status.activity.is_empty();
-        finish_round(&backup, &status, &result);
-        if let Err(error) = &result {
-            run.fail(error);
-            due = clock.monotonic() + backoff.next_delay();
-        } else {
-            due = clock.monotonic() + LOOK_UP_INTERVAL.min(config.snapshot_interval / 4);
-            backoff.reset();
-        }
+        let is_snapshot_requested = std::mem::take(&mut progress.is_snapshot_requested);
+        (stream, is_snapshot_requested, progress.status.clone())
+    };
+    let is_requested = status.requested_ms > status.served_ms;
+    if std::mem::take(&mut backup.progress().is_look_up_due) && !pace.is_retry_costly {
+        pace.due = Duration::ZERO;
     }
+    if stream == pace.seen_stream && !is_requested && clock.monotonic() < pace.due {
+        return Ok(Outcome::NotDue);
+    }
+    pace.seen_stream = stream;
+    let result = tokio::select! {
+        result = Box::pin(snapshotter.round(is_snapshot_requested, is_requested)) => Some(result),
+        () = until_history_changes(&backup, &node) => None,
+    };
+    // The present writer repeats what is missing, and reports the result.
+    let Some(result) = result.filter(|_| backup.is_writer()) else {
+        backup.update(|progress| progress.status.activity.clear());
+        return Ok(Outcome::StandBy);
+    };
+    pace.is_retry_costly = result.is_err() && !backup.progress().status.activity.is_empty();
+    finish_round(&backup, &status, &result);
+    if let Err(error) = result {
+        pace.due = clock.monotonic() + pace.backoff.next_delay();
+        return Err(error.into());
+    }
+    pace.due = clock.monotonic() + LOOK_UP_INTERVAL.min(backup.config.snapshot_interval / 4);
+    pace.backoff.reset();
+    Ok(Outcome::Done)
 }
 
 /// Publishes the result of a round that began with `status`.

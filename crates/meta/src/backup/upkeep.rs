@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 
 use super::{Backup, DISK_RETRY_INTERVAL};
 
@@ -48,46 +48,45 @@ pub(super) async fn run(backup: Arc<Backup>) {
     let Some(disks) = backup.config.store.disks() else {
         return;
     };
-    let mut job = Job::new(
+    let job = Job::new(
         "check the backup on the disks",
         Interval::Beat(DISK_RETRY_INTERVAL),
         NoGroups,
         DiskNeed::KeptAwake,
     )
-    .with_backoff(Backup::backoff(RETRY_INTERVAL));
-    loop {
-        let mut run = job.due().await;
-        let (has_stream, is_awaited) = {
-            let progress = backup.progress();
-            let is_awaited = progress.upkeep.topology_epoch < progress.shipped.topology_epoch;
-            (progress.unbroken_from.is_some(), is_awaited)
-        };
-        if !has_stream {
-            run.stand_by();
-            continue;
-        }
-        if !(is_awaited || disks.is_due()) {
-            run.skip();
-            continue;
-        }
-        let result = run.perform(disks.run()).await;
-        backup.update(|progress| {
-            progress.is_look_up_due = true;
-            if let Ok(report) = &result {
-                let topology_epoch = report.topology_epoch.max(progress.upkeep.topology_epoch);
-                progress.upkeep = UpkeepReport {
-                    topology_epoch,
-                    ..report.clone()
-                };
-                progress.status.stored_bytes = report.stored_bytes;
-                progress.status.weak_files = report.weak_files;
-                progress.status.master_keys = report.master_keys.iter().copied().collect();
+    .with_backoff(Backup::backoff(RETRY_INTERVAL))
+    .with_own_finding();
+    job.repeat((&backup, disks), |(backup, disks), _| {
+        Box::pin(async move {
+            let (has_stream, is_awaited) = {
+                let progress = backup.progress();
+                let is_awaited = progress.upkeep.topology_epoch < progress.shipped.topology_epoch;
+                (progress.unbroken_from.is_some(), is_awaited)
+            };
+            if !has_stream {
+                return Ok(Outcome::StandBy);
             }
-        });
-        if let Err(error) = result {
+            if !(is_awaited || disks.is_due()) {
+                return Ok(Outcome::NotDue);
+            }
+            let result = disks.run().await;
+            backup.update(|progress| {
+                progress.is_look_up_due = true;
+                if let Ok(report) = &result {
+                    let topology_epoch = report.topology_epoch.max(progress.upkeep.topology_epoch);
+                    progress.upkeep = UpkeepReport {
+                        topology_epoch,
+                        ..report.clone()
+                    };
+                    progress.status.stored_bytes = report.stored_bytes;
+                    progress.status.weak_files = report.weak_files;
+                    progress.status.master_keys = report.master_keys.iter().copied().collect();
+                }
+            });
             // The lookup of the snapshot meets the same obstacle, and reports it.
-            tracing::debug!(%error, "failed to check the backup on the disks");
-            run.fail(&error);
-        }
-    }
+            result?;
+            Ok(Outcome::Done)
+        })
+    })
+    .await;
 }

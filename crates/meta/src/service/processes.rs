@@ -1,7 +1,6 @@
 //! Table of the processes that have called this node lately. It exists only in memory.
 //!
-//! Processes of this release report to every metadata node. Processes of earlier releases send no reports,
-//! and may call only leaders; their gateways query the root group every two seconds. So only the leader of
+//! Processes report to every metadata node, but one that is cut off may reach only the leaders. So only the leader of
 //! the root group has a complete table, and only after it has led for `SILENCE_TIMEOUT`.
 
 use std::collections::{BTreeSet, HashMap};
@@ -10,8 +9,9 @@ use std::time::Duration;
 
 use cairn_rpc::identity::Role;
 use cairn_rpc::proto::meta::ProcessReport;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_types::id::NodeId;
+use cairn_types::namespace::OlderPeer;
 
 use crate::node::Node;
 
@@ -52,7 +52,7 @@ struct Entry {
 pub(crate) struct Process {
     pub(crate) role: Role,
     pub(crate) node: NodeId,
-    /// `None` if the process sends no reports.
+    /// `None` if the process has called, but has not reported lately.
     pub(crate) report: Option<ProcessReport>,
 }
 
@@ -69,17 +69,20 @@ struct Checks {
 
 /// Keeps the table of a node up to date. Runs forever.
 pub(crate) async fn run(node: Arc<Node>) {
-    let mut job = Job::new(
+    let job = Job::new(
         "check reports of processes",
         Interval::Beat(CHECK_INTERVAL),
         NoGroups,
         DiskNeed::None,
     );
-    loop {
-        let _run = job.due().await;
-        let term = node.term_as_root_leader();
-        node.processes().check(node.clock().monotonic(), term);
-    }
+    job.repeat(node, |node, _| {
+        Box::pin(async move {
+            let term = node.term_as_root_leader();
+            node.processes().check(node.clock().monotonic(), term);
+            Ok(Outcome::Done)
+        })
+    })
+    .await;
 }
 
 impl ProcessTable {
@@ -102,6 +105,17 @@ impl ProcessTable {
             self.entries.insert(caller, Entry { called_at, report });
         } else {
             self.leadership.end();
+        }
+    }
+
+    /// Checks that a process has not reported a release that is too old.
+    pub(crate) fn check_release(&self, caller: (Role, NodeId)) -> Result<(), OlderPeer> {
+        let entry = self.entries.get(&caller);
+        match entry.and_then(|entry| entry.report.as_ref()) {
+            Some((_, report)) => {
+                OlderPeer::check(caller.0.name(), &report.name, report.apply_version)
+            }
+            None => Ok(()),
         }
     }
 
@@ -188,6 +202,27 @@ mod tests {
     use super::*;
 
     const GATEWAY: (Role, NodeId) = (Role::Gateway, NodeId::new(1));
+
+    #[test]
+    fn process_of_a_release_before_the_previous_one_is_refused_by_name_until_it_is_upgraded() {
+        let mut table = ProcessTable::default();
+        let mut check = |apply_version| {
+            let report = ProcessReport {
+                name: "gateway-1".to_owned(),
+                apply_version,
+                ..ProcessReport::default()
+            };
+            table.record(Duration::ZERO, GATEWAY, Some(report));
+            table.check_release(GATEWAY)
+        };
+        let previous = cairn_types::namespace::PREVIOUS_RELEASE_VERSION;
+        let message = check(previous - 1).unwrap_err().to_string();
+        assert!(
+            message.starts_with("the gateway process gateway-1 runs a release that is too old"),
+            "{message}"
+        );
+        assert_eq!(check(previous), Ok(()));
+    }
 
     fn at(seconds: u64) -> Duration {
         Duration::from_secs(seconds)

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
-use cairn_runtime::{Metrics, Mutex, Tasks, error_chain, threads};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
+use cairn_runtime::{Metrics, Mutex, Tasks, threads};
 
 use super::reclaim::reclaim;
 use super::sweep::Sweeper;
@@ -30,17 +30,17 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, metrics: &Metrics) {
     tasks.spawn_essential("meta reclaim", reclaim_forever(Arc::clone(node)));
 }
 
-async fn measure_forever(node: Arc<Node>, metrics: Metrics) {
-    let label = node.id().to_string();
-    let mut was_full = false;
-    let mut was_crowded = false;
-    let mut job = Job::new(
-        "measure the metadata",
-        Interval::Beat(MEASURE_INTERVAL),
-        NoGroups,
-        DiskNeed::Awake,
-    );
-    loop {
+/// States of the metadata's disk that were logged last.
+#[derive(Default)]
+struct PublishedSpace {
+    was_full: bool,
+    was_crowded: bool,
+}
+
+impl PublishedSpace {
+    /// Sets the gauges to the last measurement, and logs changes of the state.
+    fn update(&mut self, node: &Node, metrics: &Metrics) {
+        let label = node.id().to_string();
         let disk = node.space().status();
         let rows = disk.rows.unwrap_or_default();
         for (name, value) in [
@@ -54,35 +54,51 @@ async fn measure_forever(node: Arc<Node>, metrics: Metrics) {
             let gauge = metrics.gauge(name, &[("node", &label)]);
             gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
         }
-        if disk.is_full != was_full {
-            was_full = disk.is_full;
+        if disk.is_full != self.was_full {
+            self.was_full = disk.is_full;
             if node.space().is_in_memory() {
                 log_memory_change(&disk);
             } else {
                 log_change(&disk);
             }
         }
-        if rows.is_crowded != was_crowded {
-            was_crowded = rows.is_crowded;
+        if rows.is_crowded != self.was_crowded {
+            self.was_crowded = rows.is_crowded;
             log_crowding(&disk.directory, &rows);
         }
-        let mut run = job.due().await;
-        let measure = |database: &Database| {
-            database.space().set_usage(database.usage()?);
-            database.space().measure();
-            database.space().adjust_ballast();
-            Ok(())
-        };
-        if let Err(error) = on_database(&node, measure).await {
-            run.fail(&error);
-            tracing::warn!(
-                error = error_chain(&error),
-                "failed to measure the metadata"
-            );
-        }
-        node.space()
-            .record_crowding(is_peer_crowded(&node), node.clock().monotonic());
     }
+}
+
+async fn measure_forever(node: Arc<Node>, metrics: Metrics) {
+    let mut published = PublishedSpace::default();
+    published.update(&node, &metrics);
+    let job = Job::new(
+        "measure the metadata",
+        Interval::Beat(MEASURE_INTERVAL),
+        NoGroups,
+        DiskNeed::Awake,
+    )
+    .with_warning("failed to measure the metadata");
+    job.repeat(
+        (node, metrics, published),
+        |(node, metrics, published), _| {
+            Box::pin(async move {
+                let measure = |database: &Database| {
+                    database.space().set_usage(database.usage()?);
+                    database.space().measure();
+                    database.space().adjust_ballast();
+                    Ok(())
+                };
+                let measured = on_database(node, measure).await;
+                node.space()
+                    .record_crowding(is_peer_crowded(node), node.clock().monotonic());
+                published.update(node, metrics);
+                measured?;
+                Ok(Outcome::Done)
+            })
+        },
+    )
+    .await;
 }
 
 /// Whether another voter of the root group has reported a crowded disk. These voters store every group.
@@ -146,41 +162,38 @@ fn log_memory_change(memory: &DiskStatus) {
 
 async fn reclaim_forever(node: Arc<Node>) {
     let sweeper = Arc::new(Mutex::new(Sweeper::new(Arc::clone(node.clock()))));
-    let mut job = Job::new(
+    let job = Job::new(
         "compact the metadata",
         Interval::Beat(RECLAIM_INTERVAL),
         NoGroups,
         DiskNeed::Awake,
     )
-    .with_retry_delay(MAX_RECLAIM_INTERVAL);
-    loop {
-        let mut run = job.due().await;
-        let started = node.clock().monotonic();
-        let log_len = node
-            .groups()
-            .iter()
-            .map(|group| group.log_sizes().total())
-            .sum();
-        let sweeper = Arc::clone(&sweeper);
-        // Both start compactions. They take turns, because each counts on all the free space.
-        let work = move |database: &Database| {
-            reclaim(database, log_len)?;
-            sweeper.lock().step(database)
-        };
-        if let Err(error) = on_database(&node, work).await {
-            run.fail(&error);
-            tracing::warn!(
-                error = error_chain(&error),
-                "failed to free space on the metadata disk"
-            );
-            continue;
-        }
-        // Pauses for as long as the work took, so that requests get their share of disk and CPU.
-        let duration = node.clock().monotonic().saturating_sub(started);
-        if duration > RECLAIM_INTERVAL {
-            job.wait_next(Interval::Pause(duration.min(MAX_RECLAIM_INTERVAL)));
-        }
-    }
+    .with_retry_delay(MAX_RECLAIM_INTERVAL)
+    .with_warning("failed to free space on the metadata disk");
+    job.repeat((node, sweeper), |(node, sweeper), run| {
+        Box::pin(async move {
+            let started = node.clock().monotonic();
+            let log_len = node
+                .groups()
+                .iter()
+                .map(|group| group.log_sizes().total())
+                .sum();
+            let sweeper = Arc::clone(sweeper);
+            // Both start compactions. They take turns, because each counts on all the free space.
+            let work = move |database: &Database| {
+                reclaim(database, log_len)?;
+                sweeper.lock().step(database)
+            };
+            on_database(node, work).await?;
+            // Pauses for as long as the work took, so that requests get their share of disk and CPU.
+            let duration = node.clock().monotonic().saturating_sub(started);
+            if duration > RECLAIM_INTERVAL {
+                run.wait_next(Interval::Pause(duration.min(MAX_RECLAIM_INTERVAL)));
+            }
+            Ok(Outcome::Done)
+        })
+    })
+    .await;
 }
 
 /// Runs blocking work on the database, unless the node has no groups. If the caller is dropped, the work

@@ -7,7 +7,7 @@ use anyhow::Result;
 use cairn_access_admin::AccessAdmin;
 use cairn_config::Config;
 use cairn_config::toml_file::LEN_MAX;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::metrics::Gauge;
 use cairn_runtime::{Metrics, SharedClock, Tasks, random, text, threads};
 use cairn_s3::dialect::Dialect;
@@ -78,45 +78,49 @@ impl WatchedFile {
 
     /// Keeps applying the file until the future is dropped. Logs each error once.
     async fn run(self) {
-        let mut last: Option<Application> = None;
-        let mut job = Job::new(
+        let last: Option<Application> = None;
+        let job = Job::new(
             "apply the provisioning file",
             Interval::ScaledBeat(CHECK_INTERVAL),
             NoGroups,
             DiskNeed::None,
         )
-        .at_once();
-        loop {
-            let mut run = job.due().await;
-            let content = self.read_content().await;
-            if last
-                .as_ref()
-                .is_some_and(|last| !self.is_due(last, content.as_ref()))
-            {
-                run.skip();
-                continue;
-            }
-            let applied = self
-                .apply()
-                .await
-                .inspect_err(|error| run.fail(error.as_ref()));
-            let error = applied.err().map(|error| format!("{error:#}"));
-            self.failed.set(i64::from(error.is_some()));
-            (self.report)(error.clone());
-            let is_repeated =
-                last.is_some_and(|last| last.content == content && last.error == error);
-            let file = self.path.display();
-            match &error {
-                None => tracing::info!(%file, "applied the provisioning file"),
-                Some(_) if is_repeated => {}
-                Some(error) => tracing::error!(%error, "failed to apply the provisioning file"),
-            }
-            last = Some(Application {
-                content,
-                ended_at: self.clock.monotonic(),
-                error,
-            });
-        }
+        .at_once()
+        .with_own_finding();
+        job.repeat((self, last), |(watch, last), _| {
+            Box::pin(async move {
+                let content = watch.read_content().await;
+                if last
+                    .as_ref()
+                    .is_some_and(|last| !watch.is_due(last, content.as_ref()))
+                {
+                    return Ok(Outcome::NotDue);
+                }
+                let applied = watch.apply().await;
+                let error = applied.err().map(|error| format!("{error:#}"));
+                watch.failed.set(i64::from(error.is_some()));
+                (watch.report)(error.clone());
+                let is_repeated = last
+                    .as_ref()
+                    .is_some_and(|last| last.content == content && last.error == error);
+                let file = watch.path.display();
+                match &error {
+                    None => tracing::info!(%file, "applied the provisioning file"),
+                    Some(_) if is_repeated => {}
+                    Some(error) => tracing::error!(%error, "failed to apply the provisioning file"),
+                }
+                let result = error
+                    .as_deref()
+                    .map_or(Ok(Outcome::Done), |error| Err(error.into()));
+                *last = Some(Application {
+                    content,
+                    ended_at: watch.clock.monotonic(),
+                    error,
+                });
+                result
+            })
+        })
+        .await;
     }
 
     fn is_due(&self, last: &Application, content: Option<&String>) -> bool {

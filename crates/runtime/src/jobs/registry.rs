@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::{Failure, JobResult, Outcome};
 use crate::metrics::Counter;
 use crate::{Metrics, Mutex, SharedClock, SystemClock, millis};
 
@@ -56,6 +58,15 @@ pub struct JobError {
     pub message: String,
 }
 
+/// Job whose runs have all failed for a long time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastingFailure {
+    /// Name of the job.
+    pub job: String,
+    /// Text of the newest error.
+    pub error: String,
+}
+
 /// Jobs of one process.
 pub(crate) struct Registry {
     clock: SharedClock,
@@ -63,34 +74,47 @@ pub(crate) struct Registry {
     entries: Mutex<Vec<Weak<Entry>>>,
 }
 
-/// Record of one job, which the job and its run share.
+/// Record of one job.
 pub(super) struct Entry {
     clock: SharedClock,
     runs: Counter,
     failures: Counter,
     status: Mutex<JobStatus>,
-}
-
-/// Result of a run.
-#[derive(Debug)]
-pub(super) enum Outcome {
-    Succeeded,
-    Skipped,
-    StoodBy,
-    Failed(String),
+    is_lasting: AtomicBool,
 }
 
 /// Returns the jobs of the calling task's process in the order of their names; none outside of a task.
 pub fn list() -> Vec<JobStatus> {
-    let entries = CURRENT.try_with(|registry| registry.entries.lock().clone());
     let mut jobs: BTreeMap<String, JobStatus> = BTreeMap::new();
-    for entry in entries.iter().flatten().filter_map(Weak::upgrade) {
+    for entry in entries() {
         let status = entry.status.lock().clone();
         jobs.entry(status.name.clone())
             .and_modify(|job| job.add(&status))
             .or_insert(status);
     }
     jobs.into_values().collect()
+}
+
+/// Returns the jobs of the calling task's process that keep failing, in the order of their names, each name once.
+pub fn lasting_failures() -> Vec<LastingFailure> {
+    let mut errors = BTreeMap::new();
+    for entry in entries() {
+        let status = entry.status.lock();
+        if entry.is_lasting.load(Ordering::Relaxed)
+            && let Some(error) = &status.last_error
+        {
+            errors.insert(status.name.clone(), error.message.clone());
+        }
+    }
+    let errors = errors.into_iter();
+    errors
+        .map(|(job, error)| LastingFailure { job, error })
+        .collect()
+}
+
+fn entries() -> Vec<Arc<Entry>> {
+    let entries = CURRENT.try_with(|registry| registry.entries.lock().clone());
+    entries.iter().flatten().filter_map(Weak::upgrade).collect()
 }
 
 impl JobStatus {
@@ -150,6 +174,7 @@ impl Entry {
             runs: counter("cairn_job_runs_total"),
             failures: counter("cairn_job_failures_total"),
             status: Mutex::new(status),
+            is_lasting: AtomicBool::new(false),
         });
         let mut entries = registry.entries.lock();
         entries.retain(|other| other.strong_count() > 0);
@@ -157,34 +182,33 @@ impl Entry {
         entry
     }
 
-    /// Returns the number of failed runs, and whether the job is failing.
-    pub(super) fn failures(&self) -> (u64, bool) {
-        let status = self.status.lock();
-        (status.failures, status.is_failing)
+    /// Adds the job to the lasting failures, until it is no longer failing.
+    pub(super) fn mark_lasting(&self) {
+        self.is_lasting.store(true, Ordering::Relaxed);
     }
 
     pub(super) fn begin_run(&self) {
         self.status.lock().is_running = true;
     }
 
-    pub(super) fn end_run(&self, outcome: &Outcome, duration: Duration) {
+    pub(super) fn end_run(&self, result: &JobResult, duration: Duration) {
         let mut status = self.status.lock();
         status.is_running = false;
-        match outcome {
-            Outcome::Skipped => return,
-            Outcome::StoodBy => {
-                status.is_failing = false;
-                return;
-            }
-            Outcome::Succeeded => status.is_failing = false,
-            Outcome::Failed(_) => status.is_failing = true,
+        if *result == Ok(Outcome::NotDue) {
+            return;
+        }
+        status.is_failing = result.is_err();
+        self.is_lasting
+            .fetch_and(result.is_err(), Ordering::Relaxed);
+        if *result == Ok(Outcome::StandBy) {
+            return;
         }
         let time_ms = self.clock.now().as_millis();
         self.runs.inc();
         status.runs += 1;
         status.last_run_ms = Some(time_ms);
         status.last_duration_ms = millis(duration);
-        if let Outcome::Failed(message) = outcome {
+        if let Err(Failure(message)) = result {
             self.failures.inc();
             status.failures += 1;
             let message = message.chars().take(ERROR_LEN_MAX).collect();

@@ -14,9 +14,10 @@ use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::Role;
 use cairn_rpc::socket::Dialer;
 use cairn_rpc::tls::NodeName;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_startup::clients::attempts::Attempts;
 use cairn_types::id::{ClusterId, GroupId, NodeId};
+use cairn_types::namespace::OlderPeer;
 use futures::future::join_all;
 
 use super::members::KnownMembers;
@@ -188,7 +189,7 @@ pub(super) async fn identify(channel: Channel) -> Result<Identity, String> {
     })
 }
 
-/// Returns the cluster of the responding members, if it has been created.
+/// Returns the cluster of the responding members, if it has been created. Fails if one runs a release that is too old.
 pub(super) fn existing_cluster(responses: &[MemberResponse]) -> Result<Option<DiscoveredCluster>> {
     let mut discovered: Option<DiscoveredCluster> = None;
     for response in responses {
@@ -198,6 +199,11 @@ pub(super) fn existing_cluster(responses: &[MemberResponse]) -> Result<Option<Di
         let (true, Some(cluster)) = (identity.is_initialized, identity.cluster) else {
             continue;
         };
+        OlderPeer::check(
+            Role::Meta.name(),
+            &response.member.name,
+            identity.apply_version,
+        )?;
         let discovered = discovered.get_or_insert_with(|| DiscoveredCluster {
             identity: cluster,
             nodes: Vec::new(),
@@ -233,44 +239,45 @@ impl MemberResponse {
 
 impl Rediscovery {
     /// Runs forever. Passes new addresses to the client and to `on_found`.
-    pub(super) async fn run(self, on_found: impl Fn(&[(NodeId, String)])) -> Infallible {
+    pub(super) async fn run(self, on_found: impl Fn(&[(NodeId, String)]) + Send) -> Infallible {
         // Nodes from before a restore must not be taken for the cluster while the restored ones are silent.
         let first = self.members.identify(&self.dialer, None).await;
-        let mut restored_ms = first.map_or(0, |first| last_restore_ms(&first, self.cluster));
-        let mut rounds: u64 = 0;
-        let mut job = Job::new(
+        let restored_ms = first.map_or(0, |first| last_restore_ms(&first, self.cluster));
+        let rounds: u64 = 0;
+        let job = Job::new(
             "seek metadata nodes",
             Interval::Beat(CHECK_INTERVAL),
             NoGroups,
             DiskNeed::None,
-        );
-        loop {
-            let mut run = job.due().await;
-            if self.unknown_leader().is_none() && self.client.unanswered_for() < SILENCE_TIMEOUT {
-                rounds = 0;
-                run.stand_by();
-                continue;
+        )
+        .with_warning("failed to connect to the cluster members");
+        let state = (self, on_found, restored_ms, rounds);
+        job.repeat(state, |(seeker, on_found, restored_ms, rounds), _| {
+Box::pin(async move {
+            if seeker.unknown_leader().is_none() && seeker.client.unanswered_for() < SILENCE_TIMEOUT {
+                *rounds = 0;
+                return Ok(Outcome::StandBy);
             }
-            rounds += 1;
-            let identified = self.members.identify(&self.dialer, None).await;
-            match identified.inspect_err(|error| run.fail(error.as_ref())) {
-                Ok(mut responses) => {
-                    restored_ms = restored_ms.max(last_restore_ms(&responses, self.cluster));
-                    disregard_before_restore(&mut responses, self.cluster, restored_ms);
-                    let nodes = addresses(&responses, self.cluster);
+            *rounds += 1;
+            let mut responses = seeker.members.identify(&seeker.dialer, None).await?;
+                    *restored_ms = last_restore_ms(&responses, seeker.cluster).max(*restored_ms);
+                    disregard_before_restore(&mut responses, seeker.cluster, *restored_ms);
+                    let nodes = addresses(&responses, seeker.cluster);
                     if nodes.is_empty() && rounds.is_multiple_of(ROUNDS_PER_WARNING) {
                         tracing::warn!(
                             causes = failures(&responses),
                             "no metadata node responds: if all were replaced, correct cluster.members and restart"
                         );
                     }
-                    self.client.update_addresses(&nodes);
+                    seeker.client.update_addresses(&nodes);
                     on_found(&nodes);
-                    self.add_unknown_leader(&responses);
-                }
-                Err(error) => tracing::warn!(%error, "failed to connect to the cluster members"),
-            }
-        }
+                    seeker.add_unknown_leader(&responses);
+
+Ok(Outcome::Done)
+})
+})
+.await;
+        unreachable!("the job never finishes")
     }
 
     /// Returns the node that followers name as the leader of the root group, if the client has no address for it.

@@ -12,7 +12,7 @@ use cairn_gateway::listen::{self, ConnectionSlots, Listener, ListenerKind};
 use cairn_identity::IdentityService;
 use cairn_provisioning::WatchedFile;
 use cairn_rpc::identity::{CallerIdentity, Role};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{Tasks, random};
 use cairn_settings::ProcessKind;
 use cairn_startup::certificate;
@@ -148,9 +148,12 @@ async fn open(
     let adjusting = limit.clone().follow(clients.clone());
     tasks.spawn_essential("share out connections", adjusting);
     let services = process.services(cluster, &clients, Some(&federation));
+    let too_old = || Readiness::NotReady(NotReadyReason::FormatTooOld);
+    process
+        .wait_for_format(super::Role::Gateway, &services, too_old)
+        .await;
     let identities = services.identities.clone();
     load_keys(&clients, &identities).await;
-    clients.wait_for_format().await;
     let replaces_lost = process.config.cluster.replace_lost_master_key;
     check_master_key(&process.secrets, &clients, &identities, replaces_lost)?;
     identities.watch(tasks);
@@ -273,23 +276,25 @@ impl ConnectionLimit {
 
     /// Adjusts the limit whenever the number of connections to other roles changes. Runs forever.
     async fn follow(self, clients: Clients) {
-        let mut last_count = INITIAL_ROLE_CONNECTIONS;
+        let last_count = INITIAL_ROLE_CONNECTIONS;
         let interval = Interval::Beat(registration::TOPOLOGY_CHECK_INTERVAL);
-        let mut job =
-            Job::new("share out connections", interval, NoGroups, DiskNeed::None).at_once();
-        loop {
-            let _run = job.due().await;
+        let job = Job::new("share out connections", interval, NoGroups, DiskNeed::None).at_once();
+        job.repeat((self, clients, last_count), |(limit, clients, last_count), _| {
+Box::pin(async move {
             let role_connections = clients.connection_count();
-            if role_connections != last_count {
-                let count = self
+            if role_connections != *last_count {
+                let count = limit
                     .client_connections(role_connections)
                     .unwrap_or_else(|error| {
                         tracing::error!(%error, "the limit of open files is too low for the disks of the cluster");
                         1
                     });
-                self.slots.resize(count).await;
-                last_count = role_connections;
+                limit.slots.resize(count).await;
+                *last_count = role_connections;
             }
-        }
+Ok(Outcome::Done)
+})
+})
+.await;
     }
 }

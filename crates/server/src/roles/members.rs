@@ -15,7 +15,7 @@ use anyhow::Result;
 use cairn_cluster_client::TopologyCache;
 use cairn_config::Member;
 use cairn_rpc::socket::Dialer;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{Mutex, polling};
 use cairn_status::inspect::SelfChecks;
 use cairn_types::cluster::{MetaNode, Topology};
@@ -95,35 +95,40 @@ impl KnownMembers {
 
 impl MemberKeeper {
     /// Runs forever.
-    pub(super) async fn run(mut self) {
-        let mut last_nodes = Vec::new();
-        let mut waited = Duration::ZERO;
-        let mut job = Job::new(
+    pub(super) async fn run(self) {
+        let last_nodes = Vec::new();
+        let waited = Duration::ZERO;
+        let job = Job::new(
             "remember metadata nodes",
             Interval::Beat(TOPOLOGY_CHECK_INTERVAL),
             NoGroups,
             DiskNeed::None,
         )
-        .at_once();
-        loop {
-            let mut run = job.due().await;
-            let layout = self.topology.current();
-            let topology = layout.topology();
-            let nodes = topology.meta_nodes.iter();
-            let nodes: Vec<_> = nodes.map(|node| (member_of(node), node.is_voter)).collect();
-            let is_due = nodes != last_nodes || waited >= polling::scaled(RECHECK_INTERVAL);
-            if is_due && self.files.may_follow(&layout) {
-                if let Err(error) = self.check(topology).await {
-                    run.fail(error.as_ref());
-                    tracing::warn!(%error, "failed to check the addresses of the metadata nodes");
-                }
-                last_nodes = nodes;
-                waited = Duration::ZERO;
-            } else {
-                run.skip();
-            }
-            waited += TOPOLOGY_CHECK_INTERVAL;
-        }
+        .at_once()
+        .with_warning("failed to check the addresses of the metadata nodes");
+        job.repeat(
+            (self, last_nodes, waited),
+            |(keeper, last_nodes, waited), _| {
+                Box::pin(async move {
+                    let layout = keeper.topology.current();
+                    let topology = layout.topology();
+                    let nodes = topology.meta_nodes.iter();
+                    let nodes: Vec<_> =
+                        nodes.map(|node| (member_of(node), node.is_voter)).collect();
+                    let is_due =
+                        nodes != *last_nodes || *waited >= polling::scaled(RECHECK_INTERVAL);
+                    if !(is_due && keeper.files.may_follow(&layout)) {
+                        *waited += TOPOLOGY_CHECK_INTERVAL;
+                        return Ok(Outcome::NotDue);
+                    }
+                    *last_nodes = nodes;
+                    *waited = TOPOLOGY_CHECK_INTERVAL;
+                    keeper.check(topology).await?;
+                    Ok(Outcome::Done)
+                })
+            },
+        )
+        .await;
     }
 
     async fn check(&mut self, topology: &Topology) -> Result<()> {

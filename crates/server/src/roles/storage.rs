@@ -17,10 +17,10 @@ use cairn_rpc::identity::{
     COMPUTE_CALLERS, CallerCheck, CallerIdentity, REPAIR_CALLERS, Role, STORAGE_CALLERS,
 };
 use cairn_rpc::socket::{Dialer, Incoming};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{LowPriorityPool, Tasks, random, threads};
 use cairn_startup::nodes::disks::RegisteredStorage;
-use cairn_startup::nodes::registration::{load_topology, wait_for_class_support};
+use cairn_startup::nodes::registration::load_topology;
 use cairn_startup::nodes::sites::DiskSites;
 use cairn_startup::settings;
 use cairn_startup::settings::apply_storage_settings;
@@ -159,7 +159,6 @@ async fn start(
     );
     let config = &process.config;
     let classes = config.disk_classes(&config.storage.directories)?;
-    wait_for_class_support(&client, &classes).await;
     let mut running = RegisteredStorage {
         storage: Arc::new(storage),
         client,
@@ -299,16 +298,17 @@ fn has_disks(topology: &Topology, name: &str) -> bool {
 }
 
 /// Registers disks that respond late or are added, and closes removed ones. Runs forever.
-async fn keep_registered(mut running: RegisteredStorage) {
+async fn keep_registered(running: RegisteredStorage) {
     let interval = Interval::Beat(registration::TOPOLOGY_CHECK_INTERVAL);
-    let mut job = Job::new("register disks", interval, NoGroups, DiskNeed::None);
-    loop {
-        let mut run = job.due().await;
-        if let Err(error) = running.register_changes().await {
-            run.fail(error.as_ref());
-            tracing::error!(error = format!("{error:#}"), "failed to register disks");
-        }
-    }
+    let job = Job::new("register disks", interval, NoGroups, DiskNeed::None)
+        .with_warning("failed to register disks");
+    job.repeat(running, |running, _| {
+        Box::pin(async move {
+            running.register_changes().await?;
+            Ok(Outcome::Done)
+        })
+    })
+    .await;
 }
 
 fn own_row(process: &Process, node: NodeId) -> StorageNode {

@@ -9,7 +9,7 @@ use cairn_config::{Config, Role};
 use cairn_rpc::identity;
 use cairn_rpc::socket::{self, Dialer, Incoming};
 use cairn_rpc::tls::{Credentials, Tls};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, SystemClock, Tasks};
 use cairn_startup::certificate::{self, PemFiles};
@@ -162,17 +162,17 @@ fn credentials(
 /// Warns during the last tenth of the certificate's lifetime, and after it. Runs forever.
 async fn warn_of_expiry(tls: Tls) {
     let clock = SystemClock::shared();
-    let mut last_warning = None;
+    let last_warning = None;
     let interval = Interval::ScaledBeat(EXPIRY_CHECK_INTERVAL);
-    let mut job = Job::new(
+    let job = Job::new(
         "check the expiry of the certificate",
         interval,
         NoGroups,
         DiskNeed::None,
     )
     .at_once();
-    loop {
-        let _run = job.due().await;
+    job.repeat((tls, clock, last_warning), |(tls, clock, last_warning), _| {
+Box::pin(async move {
         let validity = tls.credentials().validity();
         let now = Duration::from_millis(clock.now().as_millis());
         let remaining = validity.not_after.saturating_sub(now);
@@ -182,7 +182,7 @@ async fn warn_of_expiry(tls: Tls) {
             last == subject && now.saturating_sub(at) < EXPIRY_WARNING_INTERVAL
         });
         if remaining <= lifetime / 10 && !is_repetition {
-            last_warning = Some((subject, now));
+            *last_warning = Some((subject, now));
             if remaining.is_zero() {
                 tracing::error!(
                     "the certificate in tls.certificate_file has expired, so other processes refuse this one: \
@@ -195,5 +195,8 @@ async fn warn_of_expiry(tls: Tls) {
                 );
             }
         }
-    }
+Ok(Outcome::Done)
+})
+})
+.await;
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use cairn_backup::points::has_other_server;
 use cairn_cluster_client::{Buckets, MetaClient, WorkRecords};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::threads;
 use cairn_types::id::ClusterId;
 
@@ -34,7 +34,7 @@ pub(super) async fn warn(plan: &Plan, roles: &Roles, is_new: bool) -> Result<()>
     let Some(other) = records.get(RECORD).await? else {
         return Ok(());
     };
-    if end_if_used(&meta).await {
+    if end_if_used(&meta).await.unwrap_or(false) {
         return Ok(());
     }
     let other = String::from_utf8_lossy(&other).into_owned();
@@ -47,29 +47,35 @@ pub(super) async fn warn(plan: &Plan, roles: &Roles, is_new: bool) -> Result<()>
     roles
         .consumer_tasks
         .spawn("await the first object", async move {
-            let mut job = Job::new(
+            let job = Job::new(
                 "await the first object",
                 Interval::ScaledBeat(COUNT_INTERVAL),
                 NoGroups,
                 DiskNeed::None,
             )
             .at_once();
-            loop {
-                let _run = job.due().await;
-                if end_if_used(&meta).await {
-                    break;
-                }
-            }
+            job.repeat(meta, |meta, _| {
+                Box::pin(async move {
+                    Ok(if end_if_used(meta).await? {
+                        Outcome::Finished
+                    } else {
+                        Outcome::Done
+                    })
+                })
+            })
+            .await;
             status.send_modify(|status| status.other_store = None);
         });
     Ok(())
 }
 
 /// Deletes the record if the store has an object. Returns whether the record was deleted.
-async fn end_if_used(meta: &MetaClient) -> bool {
-    let records = WorkRecords::new(meta.clone());
-    let count = Buckets::new(meta.clone()).count_objects().await;
-    count.is_ok_and(|count| count > 0) && records.delete(RECORD).await.is_ok()
+async fn end_if_used(meta: &MetaClient) -> Result<bool> {
+    let is_used = Buckets::new(meta.clone()).count_objects().await? > 0;
+    if is_used {
+        WorkRecords::new(meta.clone()).delete(RECORD).await?;
+    }
+    Ok(is_used)
 }
 
 /// Describes a store other than `own` that the state directory or the backup's place shows.

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use cairn_admin_api::status::ServerStatus;
 use cairn_census::planning::{ensure_pool, extend_pool};
 use cairn_erasure::placement::default_profile;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_startup::nodes::disks::RegisteredStorage;
 use cairn_types::cluster::Profile;
 use cairn_types::id::DiskId;
@@ -44,25 +44,23 @@ impl PoolKeeper {
     }
 
     /// Registers changes of the disks, and adapts the write pool to them. Runs forever.
-    pub(crate) async fn run(mut self) {
-        let mut known = self.staying_disks();
-        let mut job = Job::new(
+    pub(crate) async fn run(self) {
+        let known = self.staying_disks();
+        let job = Job::new(
             "follow changes of disks",
             Interval::Beat(ROUND_INTERVAL),
             NoGroups,
             DiskNeed::None,
         )
-        .with_retry_delay(20 * ROUND_INTERVAL);
-        loop {
-            let mut run = job.due().await;
-            if let Err(error) = self.run_round(&mut known).await {
-                run.fail(error.as_ref());
-                tracing::warn!(
-                    error = format!("{error:#}"),
-                    "failed to follow a change of the disks"
-                );
-            }
-        }
+        .with_retry_delay(20 * ROUND_INTERVAL)
+        .with_warning("failed to follow a change of the disks");
+        job.repeat((self, known), |(pool, known), _| {
+            Box::pin(async move {
+                pool.run_round(known).await?;
+                Ok(Outcome::Done)
+            })
+        })
+        .await;
     }
 
     async fn run_round(&mut self, known: &mut (Vec<DiskId>, usize)) -> Result<()> {

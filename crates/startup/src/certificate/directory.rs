@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use cairn_cluster_client::reports::ReportedCertificate;
 use cairn_gateway::{Certificate, Tls};
 use cairn_rpc::tls::Validity;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, JobResult, NoGroups, Outcome};
 use cairn_runtime::{SystemClock, Tasks};
 use cairn_status::inspect::SelfChecks;
 use tokio_rustls::rustls::pki_types::CertificateDer;
@@ -72,22 +72,43 @@ pub(crate) async fn load(directory: &Path, checks: &SelfChecks, tasks: &Tasks) -
     let served = Arc::clone(&tls);
     let checks = checks.clone();
     tasks.spawn("watch certificates of websites", async move {
-        let mut problem = None;
-        let mut job = Job::new(
+        let problem = None;
+        checks.set_website_certificates(in_use(&folders), SystemClock::shared().now());
+        let job = Job::new(
             "reload certificates of websites",
             Interval::ScaledBeat(SCAN_INTERVAL),
             NoGroups,
             DiskNeed::None,
         );
-        loop {
-            checks.set_website_certificates(in_use(&folders), SystemClock::shared().now());
-            let mut run = job.due().await;
-            let scanned = scan(&directory, &mut folders, &served).await;
-            let scanned = scanned.inspect_err(|error| run.fail(error.as_ref()));
-            warn_once(&directory, scanned, &mut problem);
-        }
+        let state = (directory, folders, served, checks, problem);
+        job.repeat(state, |(directory, folders, served, checks, problem), _| {
+            Box::pin(async move {
+                let scanned = scan(directory, folders, served).await;
+                checks.set_website_certificates(in_use(folders), SystemClock::shared().now());
+                warn_once(directory, scanned, problem);
+                first_failure(directory, problem.as_deref(), folders)
+            })
+        })
+        .await;
     });
     Ok(tls)
+}
+
+/// Returns the problem of the directory, or else that of its first unusable folder.
+fn first_failure(
+    directory: &Path,
+    problem: Option<&str>,
+    folders: &BTreeMap<PathBuf, Folder>,
+) -> JobResult {
+    let of_folders = folders
+        .iter()
+        .map(|(path, folder)| (path.as_path(), folder.problem.as_deref()));
+    for (path, problem) in std::iter::once((directory, problem)).chain(of_folders) {
+        if let Some(problem) = problem {
+            return Err(Failure::of(path.display(), problem));
+        }
+    }
+    Ok(Outcome::Done)
 }
 
 /// Reloads all folders, and passes their certificates to `tls` if any has changed.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{Tasks, text, threads};
 use cairn_status::inspect::SelfChecks;
 
@@ -51,40 +51,40 @@ impl<const N: usize> PemFiles<N> {
     /// is tried again at each check, because a certificate may become valid with time; one warning is logged,
     /// and `results` has an obstacle to a restart until the files are usable again.
     pub fn watch(
-        mut self,
+        self,
         settings: &'static str,
         results: &SelfChecks,
         tasks: &Tasks,
-        mut load: impl FnMut(&[Vec<u8>; N]) -> Result<()> + Send + 'static,
+        load: impl FnMut(&[Vec<u8>; N]) -> Result<()> + Send + 'static,
     ) {
         let results = results.clone();
         tasks.spawn("watch certificate", async move {
-            let mut previous = Ok(self.loaded.clone());
-            let mut checks = 0_u32;
+            let previous: Result<_, String> = Ok(self.loaded.clone());
+            let checks = 0_u32;
             let interval = Interval::Pause(CHECK_INTERVAL);
-            let mut job = Job::new("reload certificates", interval, NoGroups, DiskNeed::None);
-            loop {
-                let mut run = job.due().await;
-                let found = read_bytes(&self.paths).await;
+            let job = Job::new("reload certificates", interval, NoGroups, DiskNeed::None).with_own_finding();
+let state = (self, load, results, previous, checks);
+job.repeat(state, |(files, load, results, previous, checks), _| {
+Box::pin(async move {
+                let found = read_bytes(&files.paths).await;
                 let found = found.map_err(|error| format!("{error:#}"));
-                if found != previous {
-                    previous = found;
-                    checks = 1;
-                    run.skip();
-                    continue;
+                if found != *previous {
+                    *previous = found;
+                    *checks = 1;
+                    return Ok(Outcome::NotDue);
                 }
-                checks = checks.saturating_add(1);
+                *checks = checks.saturating_add(1);
                 let loaded = match found {
-                    Ok(bytes) if bytes == self.loaded => Ok(()),
+                    Ok(bytes) if bytes == files.loaded => Ok(()),
                     Ok(bytes) => load(&bytes.clone().map(decode)).map(|()| {
-                        self.loaded = bytes;
+                        files.loaded = bytes;
                         tracing::info!(settings, "reloaded TLS certificate");
                     }),
                     Err(unreadable) => Err(anyhow!(unreadable)),
                 };
-                match loaded.inspect_err(|error| run.fail(error.as_ref())) {
+                match &loaded {
                     Ok(()) => results.set_obstacle(settings, None),
-                    Err(error) if checks == CHECKS_BEFORE_WARNING => {
+                    Err(error) if *checks == CHECKS_BEFORE_WARNING => {
                         tracing::warn!(
                             settings,
                             error = format!("{error:#}"),
@@ -98,7 +98,11 @@ impl<const N: usize> PemFiles<N> {
                     }
                     Err(_) => {}
                 }
-            }
+loaded?;
+Ok(Outcome::Done)
+})
+})
+.await;
         });
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cairn_admin_api::status::ServerStatus;
 use cairn_config::{Config, Environment, RootKeys};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::threads;
 use cairn_status::inspect::SelfChecks;
 use rustix::fs::StatVfsMountFlags;
@@ -56,30 +56,32 @@ impl KeyFiles {
         server: Option<watch::Sender<ServerStatus>>,
         checks: SelfChecks,
     ) {
-        let mut job = Job::new(
+        let job = Job::new(
             "check the modes of key files",
             Interval::ScaledBeat(CHECK_INTERVAL),
             NoGroups,
             DiskNeed::Awake,
         )
         .at_once();
-        loop {
-            let _run = job.due().await;
-            let mut files = self.clone();
-            if let Some(server) = &server {
-                let status = server.borrow();
-                let present = status
-                    .directories
-                    .iter()
-                    .filter(|directory| directory.is_present);
-                files.paths.extend(
-                    present.map(|directory| Path::new(&directory.path).join(master_key::FILE)),
-                );
-            }
-            if let Ok(readable) = threads::spawn_blocking(move || files.readable()).await {
+        job.repeat((self, server, checks), |(key_files, server, checks), _| {
+            Box::pin(async move {
+                let mut files = key_files.clone();
+                if let Some(server) = server {
+                    let status = server.borrow();
+                    let present = status
+                        .directories
+                        .iter()
+                        .filter(|directory| directory.is_present);
+                    files.paths.extend(
+                        present.map(|directory| Path::new(&directory.path).join(master_key::FILE)),
+                    );
+                }
+                let readable = threads::spawn_blocking(move || files.readable()).await?;
                 checks.set_readable_key_files(readable);
-            }
-        }
+                Ok(Outcome::Done)
+            })
+        })
+        .await;
     }
 
     /// Returns the files that all users may read. Access for a group is taken to be intended. Blocks.

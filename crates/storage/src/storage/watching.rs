@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_cluster_client::TopologyCache;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 
 use super::{DiskSlot, Storage};
 use crate::shards::{CHECK_INTERVAL, SCRUB_IDLE_INTERVAL, ScrubSettings};
@@ -40,44 +40,51 @@ impl Storage {
 }
 
 async fn keep_checking(slot: Arc<DiskSlot>) {
-    let mut job = Job::new(
+    let job = Job::new(
         "check disks",
         Interval::ScaledBeat(CHECK_INTERVAL),
         NoGroups,
         DiskNeed::KeptAwake,
     );
-    loop {
-        let mut run = job.due().await;
-        if let Ok(shards) = slot.shards() {
-            // An error was logged when it occurred.
-            let _ = run.perform(shards.check()).await;
-        }
-        slot.release_if_failed();
-    }
+    job.repeat(slot, |slot, _| {
+        Box::pin(async move {
+            let checked = match slot.shards() {
+                Ok(shards) => shards.check().await.map(|()| Outcome::Done),
+                Err(_) => Ok(Outcome::StandBy),
+            };
+            slot.release_if_failed();
+            Ok(checked?)
+        })
+    })
+    .await;
 }
 
 async fn keep_scrubbing(slot: Arc<DiskSlot>, topology: TopologyCache, own_period: Duration) {
-    let mut job = Job::new(
+    let job = Job::new(
         "scrub disks",
         Interval::Beat(SCRUB_IDLE_INTERVAL),
         NoGroups,
         DiskNeed::Awake,
     )
     .at_once();
-    loop {
-        let mut run = job.due().await;
-        let Ok(shards) = slot.shards() else {
-            run.stand_by();
-            continue;
-        };
-        let settings = scrub_settings(&topology, own_period);
-        match run.perform(shards.scrub(settings)).await {
-            Ok(pause) if pause == SCRUB_IDLE_INTERVAL => run.stand_by(),
-            Ok(pause) => job.wait_next(Interval::Pause(pause)),
-            // The error was logged when it occurred.
-            Err(_) => {}
-        }
-    }
+    job.repeat(
+        (slot, topology, own_period),
+        |(slot, topology, own_period), run| {
+            Box::pin(async move {
+                let Ok(shards) = slot.shards() else {
+                    return Ok(Outcome::StandBy);
+                };
+                let settings = scrub_settings(topology, *own_period);
+                let pause = shards.scrub(settings).await?;
+                if pause == SCRUB_IDLE_INTERVAL {
+                    return Ok(Outcome::StandBy);
+                }
+                run.wait_next(Interval::Pause(pause));
+                Ok(Outcome::Done)
+            })
+        },
+    )
+    .await;
 }
 
 fn scrub_settings(topology: &TopologyCache, own_period: Duration) -> ScrubSettings {

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use cairn_cluster_client::{Blobs, Changes};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, Outcome};
 use cairn_runtime::metrics::gauge_value;
 use cairn_types::id::BucketId;
 use cairn_types::namespace::data::GroupStatus;
@@ -56,37 +56,44 @@ pub(super) async fn run(worker: &GroupWorker<'_>) {
     let clock = process.meta.clock();
     let labels = [("group", &*worker.group.to_string())];
     let delay_gauge = process.metrics.gauge(DELAY_GAUGE, &labels);
-    let mut follower = Follower::new(worker);
-    let mut review_at = clock.monotonic() + process.review_interval();
+    let follower = Follower::new(worker);
+    let review_at = clock.monotonic() + process.review_interval();
     let interval = Interval::Beat(process.poll_interval());
-    let mut job = Job::new(
+    let job = Job::new(
         "apply lifecycle rules",
         interval,
         Changes::new(&process.meta),
         DiskNeed::None,
     )
     .at_once();
-    loop {
-        let mut run = job.due().await;
-        if clock.monotonic() >= review_at && follower.backlog.is_empty() {
-            // Keys that wait for a slow or failing transfer may have changed or expired meanwhile.
-            worker.forget_rules();
-            if let Some(range) = worker.queues.take_unfinished() {
-                follower.backlog.push(range);
+    let state = (worker, follower, review_at, delay_gauge);
+    job.repeat(state, |(worker, follower, review_at, delay_gauge), run| {
+        Box::pin(async move {
+            let process = worker.process;
+            let clock = process.meta.clock();
+            if clock.monotonic() >= *review_at && follower.backlog.is_empty() {
+                // Keys that wait for a slow or failing transfer may have changed or expired meanwhile.
+                worker.forget_rules();
+                if let Some(range) = worker.queues.take_unfinished() {
+                    follower.backlog.push(range);
+                }
+                *review_at = clock.monotonic() + process.review_interval();
             }
-            review_at = clock.monotonic() + process.review_interval();
-        }
-        let has_changed = job.groups().take(worker.group);
-        if let Err(error) = run.perform(follower.poll_and_work(has_changed)).await {
-            worker.recover(error).await;
-        }
-        let oldest = follower.backlog.oldest_unfinished();
-        let delay_ms = oldest.map_or(0, |due| worker.expected_clock().millis_since(due));
-        delay_gauge.set(gauge_value(delay_ms / 1000));
-        if follower.has_work() {
-            job.wait_next(Interval::NONE);
-        }
-    }
+            let has_changed = run.groups().take(worker.group);
+            if let Err(error) = follower.poll_and_work(has_changed).await {
+                worker.recover(error).await;
+            }
+            let oldest = follower.backlog.oldest_unfinished();
+            let delay_ms = oldest.map_or(0, |due| worker.expected_clock().millis_since(due));
+            delay_gauge.set(gauge_value(delay_ms / 1000));
+            if follower.has_work() {
+                run.wait_next(Interval::NONE);
+            }
+            let failure = worker.failure.lock().take();
+            failure.map_or(Ok(Outcome::Done), Err)
+        })
+    })
+    .await;
 }
 
 impl<'a> Follower<'a> {

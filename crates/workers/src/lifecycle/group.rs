@@ -6,6 +6,7 @@ use std::sync::Arc;
 use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{Feeds, MutateError, QueryError, Schedule};
 use cairn_lifecycle::{Conditions, Configuration, Destination, Evaluation};
+use cairn_runtime::jobs::Failure;
 use cairn_runtime::{Mutex, millis};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::name::ObjectKey;
@@ -37,6 +38,8 @@ pub(super) struct GroupWorker<'a> {
     pub(super) pacer: Pacer<'a>,
     /// Ranges with keys whose decisions failed. The next poll adds them to the backlog again.
     pub(super) failed: Mutex<Backlog>,
+    /// Newest failure of any task, which the next run of the job returns.
+    pub(super) failure: Mutex<Option<Failure>>,
     /// Latest known status of the group, which has its clock.
     status: Mutex<GroupStatus>,
     /// Possibly outdated rules. Their guards keep decisions by old rules from being applied.
@@ -80,6 +83,7 @@ impl<'a> GroupWorker<'a> {
             queues: Queues::new(),
             pacer: Pacer::new(process.meta.clock().clone(), &limits.requests),
             failed: Mutex::default(),
+            failure: Mutex::default(),
             status: Mutex::default(),
             rules: Mutex::default(),
         }
@@ -249,7 +253,7 @@ impl<'a> GroupWorker<'a> {
             self.forget_rules();
             return;
         }
-        tracing::debug!(%error, group = %self.group, "failed to process due keys");
+        *self.failure.lock() = Some(Failure::of(format!("group {}", self.group), error));
         self.count_failure("metadata");
         tokio::time::sleep(RETRY_INTERVAL).await;
     }

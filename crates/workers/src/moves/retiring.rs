@@ -16,11 +16,11 @@ use std::time::Duration;
 use cairn_census::conversion;
 use cairn_census::retirement::{is_allowed, surplus};
 use cairn_cluster_client::topology::Layout;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
+use cairn_types::namespace::MaintenanceMutation;
 use cairn_types::namespace::maintenance::MAX_RETIRED_GROUPS;
-use cairn_types::namespace::{MaintenanceMutation, RETIREMENT_VERSION};
 use futures::future::join_all;
 
 use super::empty::{has_blobs, lift_leftover_fences, record_fence};
@@ -49,27 +49,29 @@ struct Retirer {
 
 /// Retires and removes groups, forever.
 pub(crate) async fn run(term: &Term<'_>) {
-    let mut retirer = Retirer::default();
-    let mut job = Job::new(
+    let retirer = Retirer::default();
+    let job = Job::new(
         "finish moves",
         Interval::Beat(ROUND_INTERVAL),
         NoGroups,
         DiskNeed::None,
     )
     .at_once();
-    loop {
-        let mut run = job.due().await;
-        let started = term.now();
-        if let Err(error) = run.perform(retirer.run_round(term)).await {
-            tracing::debug!(%error, "failed to retire placement groups");
-        }
-        let factor = if retirer.empty_since.is_empty() {
-            PAUSE_PER_SEARCH_TIME
-        } else {
-            1
-        };
-        job.wait_at_least(term.since(started) * factor);
-    }
+    job.repeat((term, retirer), |(term, retirer), run| {
+        Box::pin(async move {
+            let started = term.now();
+            let result = retirer.run_round(term).await;
+            let factor = if retirer.empty_since.is_empty() {
+                PAUSE_PER_SEARCH_TIME
+            } else {
+                1
+            };
+            run.wait_at_least(term.since(started) * factor);
+            result?;
+            Ok(Outcome::Done)
+        })
+    })
+    .await;
 }
 
 impl Retirer {
@@ -79,6 +81,7 @@ impl Retirer {
         let groups = [layout.retiring_groups(), &unused_fallbacks(term, &layout)].concat();
         let ids: HashSet<_> = groups.iter().copied().collect();
         self.empty_since.retain(|id, _| ids.contains(id));
+        let mut result = Ok(());
         for batch in groups.chunks(BATCH_LEN) {
             // A disk that returns may have shards that no member has. The grace leaves time to find them.
             let disks = term.disks.readable_ids();
@@ -90,9 +93,13 @@ impl Retirer {
             if !is_allowed(layout.controls()) {
                 break;
             }
-            self.advance(term, &layout, batch).await?;
+            match self.advance(term, &layout, batch).await {
+                // A refused change or a failing disk must not hold up the other groups.
+                Err(error @ (StepError::Change(_) | StepError::Disk(_))) => result = Err(error),
+                advanced => advanced?,
+            }
         }
-        Ok(())
+        result
     }
 
     /// Looks for empty groups in `batch`, and removes those that have been empty for the grace.
@@ -132,14 +139,7 @@ impl Retirer {
             lift_leftover_fences(term).await?;
             result = result.and(removed);
         }
-        match result {
-            // A refused change or a failing disk must not hold up the other groups.
-            Err(error @ (StepError::Change(_) | StepError::Disk(_))) => {
-                tracing::debug!(%error, "failed to remove an emptied placement group");
-                Ok(())
-            }
-            result => result,
-        }
+        result
     }
 }
 
@@ -152,7 +152,6 @@ async fn retire_surplus(term: &Term<'_>) -> Result<(), StepError> {
     if !is_allowed(layout.controls())
         || surplus(&layout, |_| 0).is_empty()
         || !is_settled(term, &layout)
-        || term.meta.apply_version().await? < RETIREMENT_VERSION
     {
         return Ok(());
     }

@@ -11,29 +11,29 @@ use cairn_census::Page;
 use cairn_cluster_client::ShardError;
 use cairn_cluster_client::shards::ShardSummary;
 use cairn_cluster_client::topology::Layout;
+use cairn_runtime::jobs::Failure;
 use cairn_types::cluster::{DiskHealth, PlacementGroup};
 use cairn_types::id::{BlobId, DiskId, GroupId, PlacementGroupId};
-use cairn_types::namespace::DIGEST_VERSION;
 use futures::{StreamExt, stream};
 
 use crate::coordinator::{StepError, Term};
 use crate::repair::{Transfer, Urgency, by_data_group, transfer};
 
-/// Number of disks that are searched at the same time.
+/// Number of disks that are result at the same time.
 const CONCURRENCY: usize = 8;
 
 /// Searches all available disks for stale copies, and puts these into the queue.
-pub(crate) async fn search_disks(term: &Term<'_>) {
+pub(crate) async fn search_disks(term: &Term<'_>) -> Result<(), Failure> {
     let mut searches = Vec::new();
     for disk in term.disks.readable_ids() {
         searches.push(async move {
-            if let Err(error) = search_disk(term, disk).await {
-                tracing::debug!(%error, "failed to search a disk for stale copies");
-            }
+            let result = search_disk(term, disk).await;
+            result
+                .map_err(|error| Failure::of(format!("search disk {disk} for stale copies"), error))
         });
     }
     let searches = stream::iter(searches).buffer_unordered(CONCURRENCY);
-    searches.collect::<()>().await;
+    searches.collect::<Vec<_>>().await.into_iter().collect()
 }
 
 /// Puts the members on which a scan has found misplaced shards into the queue.
@@ -93,10 +93,8 @@ pub(crate) async fn clear(
     let own_shard = (0..)
         .zip(&group.members)
         .find_map(|(shard, member)| (*member == disk).then_some(shard));
-    // Nodes of earlier releases cannot remove single shards.
-    let is_too_early = own_shard.is_some() && term.meta.apply_version().await? < DIGEST_VERSION;
-    // A disk that is away is searched again when it returns.
-    if is_source || is_too_early || !may_clear(term, disk) {
+    // A disk that is away is result again when it returns.
+    if is_source || !may_clear(term, disk) {
         return Ok(true);
     }
     // After a restore of the metadata, unreferenced shards may be all that is left of newer objects.

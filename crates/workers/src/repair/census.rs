@@ -12,14 +12,16 @@ use std::time::Duration;
 use cairn_census::reports::CENSUS_RECORD;
 use cairn_census::{Census, GivenUp, GroupTotals, PASS_RECORD, Pass};
 use cairn_cluster_client::QueryError;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, JobResult, NoGroups, Outcome, Run};
 use cairn_runtime::{Mutex, millis};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 use cairn_types::time::Timestamp;
+use tokio::sync::watch;
 
 use crate::collect::Collector;
 use crate::coordinator::Term;
+use crate::disk_states::Outline;
 use crate::moves::stale;
 
 /// Interval at which the need for a census is checked.
@@ -149,81 +151,90 @@ impl EndedPass {
     }
 }
 
+/// State that is carried over from one census to the next.
+struct CensusTaker {
+    /// `None` until the records of an earlier coordinator have been read.
+    unfinished: Option<UnfinishedPass>,
+    changes: watch::Receiver<Option<Outline>>,
+    /// Time at which the last census was stored; `None` if that has failed.
+    written_at: Option<Duration>,
+    previous: Option<EndedPass>,
+}
+
 /// Takes a census now, and then whenever one is due.
 pub(super) async fn run(term: &Term<'_>) {
-    let mut unfinished = loop {
-        match load(term).await {
-            Ok(unfinished) => break unfinished,
-            Err(_) => tokio::time::sleep(CHECK_INTERVAL).await,
-        }
-    };
     let interval = term.collector.map_or(Duration::MAX, Collector::interval);
-    let mut changes = term.disks.changes();
-    let mut written_at = None;
-    let mut previous: Option<EndedPass> = None;
+    let taker = CensusTaker {
+        unfinished: None,
+        changes: term.disks.changes(),
+        written_at: None,
+        previous: None,
+    };
     let beat = Interval::Beat(CHECK_INTERVAL.min(interval));
-    let mut job = Job::new("take a census", beat, NoGroups, DiskNeed::KeptAwake).at_once();
-    loop {
-        let mut run = job.due().await;
-        let have_disks_changed = changes.has_changed().unwrap_or(false);
-        if let Some(pass) = &previous
-            && !pass.is_next_due(term, have_disks_changed, written_at.is_some())
+    let job = Job::new("take a census", beat, NoGroups, DiskNeed::KeptAwake).at_once();
+    job.repeat((term, taker), |(term, taker), run| {
+        Box::pin(taker.take_if_due(term, run))
+    })
+    .await;
+}
+
+impl CensusTaker {
+    async fn take_if_due(&mut self, term: &Term<'_>, run: &mut Run) -> JobResult {
+        let unfinished = match &mut self.unfinished {
+            Some(unfinished) => unfinished,
+            unread => unread.insert(load(term).await?),
+        };
+        let have_disks_changed = self.changes.has_changed().unwrap_or(false);
+        if let Some(pass) = &self.previous
+            && !pass.is_next_due(term, have_disks_changed, self.written_at.is_some())
         {
-            run.skip();
-            continue;
+            return Ok(Outcome::NotDue);
         }
-        previous = None;
+        self.previous = None;
         postponing::await_disks(term).await;
         let started = term.now();
         let epoch = term.topology.current().topology().epoch;
         term.census.is_requested.store(false, Ordering::Relaxed);
-        changes.mark_unchanged();
+        self.changes.mark_unchanged();
         let now = term.clock.now();
         unfinished
             .pass
             .take_if(|pass| !pass.is_worth_continuing(now));
         let is_continued = unfinished.pass.is_some();
-        let counted = run.perform(unfinished.count(term)).await;
+        let counted = Box::pin(unfinished.count(term)).await;
         let duration = term.since(started);
-        match counted {
-            Ok(census) => {
-                let duration_ms = census.finished_ms.saturating_sub(census.started_ms);
-                written_at = publish(term, census, written_at).await;
-                if unfinished.saved_blobs.is_some()
-                    && term.records.delete(PASS_RECORD).await.is_ok()
-                {
-                    unfinished.saved_blobs = None;
-                }
-                record_pass(term, duration_ms);
-            }
-            Err(error) => {
-                tracing::debug!(%error, "failed to take a census");
-                let delay = (duration * 2).clamp(CHECK_INTERVAL, SAVE_INTERVAL);
-                job.wait_next(Interval::Pause(delay));
-                continue;
-            }
+        let delay = (duration * 2).clamp(CHECK_INTERVAL, SAVE_INTERVAL);
+        let census = counted.inspect_err(|_| run.wait_next(Interval::Pause(delay)))?;
+        let duration_ms = census.finished_ms.saturating_sub(census.started_ms);
+        let published = publish(term, census, self.written_at).await;
+        self.written_at = published.as_ref().ok().copied();
+        if unfinished.saved_blobs.is_some() && term.records.delete(PASS_RECORD).await.is_ok() {
+            unfinished.saved_blobs = None;
         }
-        Box::pin(forget_readable(term)).await;
-        stale::search_disks(term).await;
+        record_pass(term, duration_ms);
+        let forgotten = Box::pin(forget_readable(term)).await;
+        let searched = stale::search_disks(term).await;
         // The first part of a continued pass has missed all changes since, and its backlog may be forgotten.
         if is_continued {
-            job.wait_next(Interval::NONE);
+            run.wait_next(Interval::NONE);
         } else {
-            previous = Some(EndedPass {
+            self.previous = Some(EndedPass {
                 epoch,
                 ended: term.now(),
                 duration,
             });
         }
+        published.and(forgotten).and(searched)?;
+        Ok(Outcome::Done)
     }
 }
 
 /// Ends the giving up of blobs that have come back. After a failure, the next census does that.
-async fn forget_readable(term: &Term<'_>) {
+async fn forget_readable(term: &Term<'_>) -> Result<(), Failure> {
     let layout = term.topology.current();
-    if let Err(error) = GivenUp::forget_readable(&term.surveyor, &layout).await {
-        tracing::debug!(%error, "failed to check the blobs that were given up");
-    }
+    let forgotten = GivenUp::forget_readable(&term.surveyor, &layout).await;
+    forgotten.map_err(|error| Failure::of("check the blobs that were given up", error))?;
+    Ok(())
 }
 
 fn record_pass(term: &Term<'_>, duration_ms: u64) {
@@ -244,24 +255,24 @@ fn all_members_take_shards(term: &Term<'_>) -> bool {
 }
 
 /// Makes a census the last one, and writes its record unless that is recent and has the same counts.
-/// `written_at` and the result are the time at which the record was written; `None` if it may be outdated.
+/// Returns the time at which the record was written. `written_at` is the previous one; `None` if it may be outdated.
 async fn publish(
     term: &Term<'_>,
     census: Census,
     written_at: Option<Duration>,
-) -> Option<Duration> {
+) -> Result<Duration, Failure> {
     let census = Arc::new(census);
     let written_at = written_at.filter(|_| !term.census.looks_outdated(term.clock.now()));
     let last = term.census.last.lock().replace(Arc::clone(&census));
-    let is_recent = written_at.is_some_and(|at| term.since(at) < REWRITE_INTERVAL);
-    if is_recent && last.is_some_and(|last| last.has_same_counts(&census)) {
-        return written_at;
+    if let Some(at) = written_at
+        && term.since(at) < REWRITE_INTERVAL
+        && last.is_some_and(|last| last.has_same_counts(&census))
+    {
+        return Ok(at);
     }
-    if let Err(error) = term.records.put(CENSUS_RECORD, census.to_record()).await {
-        tracing::warn!(%error, "failed to publish the census");
-        return None;
-    }
-    Some(term.now())
+    let written = term.records.put(CENSUS_RECORD, census.to_record()).await;
+    written.map_err(|error| Failure::of("publish the census", error))?;
+    Ok(term.now())
 }
 
 /// Reads the last census and the unfinished pass of an earlier coordinator.

@@ -4,12 +4,14 @@
 //! it instead, because its damage would count against the disk until the blob is old enough for an orphan.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::future::{pending, ready};
 use std::time::Duration;
 
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{self, DiskNeed, Failure, Interval, Job, JobResult, NoGroups};
 use cairn_runtime::{Backoff, polling};
 use cairn_types::id::{BlobId, DiskId};
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 
 use super::PAUSE_PER_SEARCH_TIME;
@@ -52,47 +54,72 @@ struct DiskRepair {
     unreferenced: Unreferenced,
 }
 
+/// Disk of an attempt, its duration if it has restored nothing, the unreferenced blobs, and the error.
+type Attempt = (DiskId, Option<Duration>, Unreferenced, Option<Failure>);
+
+/// Repairs of all disks with damage.
+struct Repairs<'a, 'term> {
+    term: &'a Term<'term>,
+    by_disk: HashMap<DiskId, DiskRepair>,
+    running: FuturesUnordered<BoxFuture<'a, Attempt>>,
+    /// Failure of the attempt that has ended since the last run.
+    failure: Option<Failure>,
+}
+
 /// Repairs the damage that the nodes report, forever. Each disk is handled on its own.
 pub(super) async fn run(term: &Term<'_>) {
-    let mut repairs: HashMap<DiskId, DiskRepair> = HashMap::new();
-    let mut running = FuturesUnordered::new();
-    let mut last_error: Option<String> = None;
-    let mut job = Job::new(
+    let repairs = Repairs {
+        term,
+        by_disk: HashMap::new(),
+        running: FuturesUnordered::new(),
+        failure: None,
+    };
+    let job = Job::new(
         "repair damaged data",
         Interval::Beat(CHECK_INTERVAL),
         NoGroups,
         DiskNeed::None,
     )
-    .at_once();
-    loop {
-        let mut run = tokio::select! {
-            Some((disk, fruitless, unreferenced, error)) = running.next() => {
-                last_error = last_error.or(error);
-                let repair = repairs.entry(disk).or_default();
-                repair.unreferenced = unreferenced;
-                repair.finish(fruitless, term.now());
-                job.wait_next(Interval::NONE);
-                continue;
-            }
-            run = job.due() => run,
+    .at_once()
+    .with_own_finding();
+    job.repeat_or_wake(
+        repairs,
+        |repairs| Box::pin(repairs.finish_next()),
+        |repairs, _| Box::pin(ready(repairs.start_due())),
+    )
+    .await;
+}
+
+impl Repairs<'_, '_> {
+    /// Drives the running attempts until one has ended. Cancel safe.
+    async fn finish_next(&mut self) {
+        let Some((disk, fruitless, unreferenced, failure)) = self.running.next().await else {
+            return pending().await;
         };
-        if let Some(error) = last_error.take() {
-            run.fail_because(&error);
-        }
-        let damaged = term.disks.damaged_cells();
-        let now = term.now();
-        repairs.retain(|disk, repair| repair.is_running || damaged.contains_key(disk));
+        self.failure = failure;
+        let repair = self.by_disk.entry(disk).or_default();
+        repair.unreferenced = unreferenced;
+        repair.finish(fruitless, self.term.now());
+    }
+
+    fn start_due(&mut self) -> JobResult {
+        let damaged = self.term.disks.damaged_cells();
+        let now = self.term.now();
+        self.by_disk
+            .retain(|disk, repair| repair.is_running || damaged.contains_key(disk));
         for (disk, damaged_cells) in damaged {
-            let repair = repairs.entry(disk).or_default();
+            let repair = self.by_disk.entry(disk).or_default();
             let is_new = damaged_cells != repair.damaged_cells;
             let is_due = now >= repair.ready_at && (is_new || now >= repair.retry_at);
             if is_due && !repair.is_running {
                 repair.is_running = true;
                 repair.damaged_cells = damaged_cells;
                 let unreferenced = std::mem::take(&mut repair.unreferenced);
-                running.push(attempt(term, disk, is_new, unreferenced));
+                self.running
+                    .push(Box::pin(attempt(self.term, disk, is_new, unreferenced)));
             }
         }
+        self.failure.take().map_or(Ok(jobs::Outcome::Done), Err)
     }
 }
 
@@ -110,23 +137,13 @@ impl DiskRepair {
 
 /// Tries to repair a disk. Returns the disk, the duration of the attempt if it has restored nothing, and the
 /// successor of `known`.
-async fn attempt(
-    term: &Term<'_>,
-    disk: DiskId,
-    is_new: bool,
-    known: Unreferenced,
-) -> (DiskId, Option<Duration>, Unreferenced, Option<String>) {
+async fn attempt(term: &Term<'_>, disk: DiskId, is_new: bool, known: Unreferenced) -> Attempt {
     let started = term.now();
     let outcome = match repair_disk(term, disk, &known).await {
         Ok(outcome) => outcome,
         Err(error) => {
-            tracing::debug!(%error, %disk, "failed to repair damaged shards");
-            return (
-                disk,
-                Some(term.since(started)),
-                known,
-                Some(error.to_string()),
-            );
+            let failure = Failure::of(format!("disk {disk}"), error);
+            return (disk, Some(term.since(started)), known, Some(failure));
         }
     };
     if outcome.restored > 0 {

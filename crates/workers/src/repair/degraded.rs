@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cairn_cluster_client::Changes;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, Outcome};
 use cairn_runtime::polling;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, GroupId};
@@ -50,28 +50,34 @@ pub(super) async fn run(term: &Term<'_>) {
 
 /// Repairs the degraded blobs of a data group on the disks that have this health.
 async fn keep_repairing(term: &Term<'_>, group: GroupId, health: DiskHealth) {
-    let mut changes = term.disks.changes();
-    let mut is_empty = false;
-    let mut job = Job::new(
+    let changes = term.disks.changes();
+    let is_empty = false;
+    let job = Job::new(
         "repair incomplete writes",
         Interval::Beat(SEARCH_INTERVAL),
         Changes::new(term.meta),
         DiskNeed::None,
     )
     .at_once();
-    loop {
-        let mut run = job.due_or(until_change(&mut changes)).await;
-        is_empty &= !job.groups().take(group);
-        if !is_empty && !term.is_paused() && term.disks.has_any(health) {
-            let started = term.now();
-            match run.perform(search(term, group, health)).await {
-                Ok(None) => is_empty = true,
-                Ok(Some(0)) => job.wait_at_least(term.since(started) * PAUSE_PER_SEARCH_TIME),
-                Ok(Some(_)) => {}
-                Err(error) => tracing::debug!(%error, %group, "failed to repair degraded blobs"),
-            }
-        }
-    }
+    job.repeat_or_wake(
+        (term, changes, is_empty),
+        |(_, changes, _)| Box::pin(until_change(changes)),
+        move |(term, _, is_empty), run| {
+            Box::pin(async move {
+                *is_empty &= !run.groups().take(group);
+                if !*is_empty && !term.is_paused() && term.disks.has_any(health) {
+                    let started = term.now();
+                    match search(term, group, health).await? {
+                        None => *is_empty = true,
+                        Some(0) => run.wait_at_least(term.since(started) * PAUSE_PER_SEARCH_TIME),
+                        Some(_) => {}
+                    }
+                }
+                Ok(Outcome::Done)
+            })
+        },
+    )
+    .await;
 }
 
 /// Goes through the list of degraded blobs once. Returns the number of restored shards; `None` if the list is

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cairn_census::RepairReport;
 use cairn_census::reports::{Obstacle, REPAIR_RECORD, disks_hash};
 use cairn_cluster_client::topology::Layout;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{Mutex, millis};
 
 use crate::coordinator::Term;
@@ -77,32 +77,34 @@ pub(super) async fn run(term: &Term<'_>) {
             Err(_) => tokio::time::sleep(REPORT_INTERVAL).await,
         }
     };
-    let mut report = stored.clone().unwrap_or_default();
-    let mut published = stored;
-    let mut windows = <[RateWindow; 2]>::default();
-    let mut reported_at = term.now();
-    let mut job = Job::new(
+    let report = stored.clone().unwrap_or_default();
+    let published = stored;
+    let windows = <[RateWindow; 2]>::default();
+    let reported_at = term.now();
+    let job = Job::new(
         "report the progress of repair",
         Interval::Beat(REPORT_INTERVAL),
         NoGroups,
         DiskNeed::None,
     );
-    loop {
-        let mut run = job.due().await;
-        update(term, &mut report, &mut windows, term.since(reported_at));
-        reported_at = term.now();
-        if published.as_ref() == Some(&report) {
-            continue;
-        }
-        report.updated_ms = term.clock.now().as_millis();
-        let written = run
-            .perform(term.records.put(REPAIR_RECORD, report.to_record()))
-            .await;
-        if let Err(error) = &written {
-            tracing::debug!(%error, "failed to publish the progress of repair");
-        }
-        published = written.is_ok().then(|| report.clone());
-    }
+    let state = (term, report, published, windows, reported_at);
+    job.repeat(
+        state,
+        |(term, report, published, windows, reported_at), _| {
+            Box::pin(async move {
+                update(term, report, windows, term.since(*reported_at));
+                *reported_at = term.now();
+                if published.as_ref() != Some(&*report) {
+                    report.updated_ms = term.clock.now().as_millis();
+                    let written = term.records.put(REPAIR_RECORD, report.to_record()).await;
+                    *published = written.is_ok().then(|| report.clone());
+                    written?;
+                }
+                Ok(Outcome::Done)
+            })
+        },
+    )
+    .await;
 }
 
 fn update(

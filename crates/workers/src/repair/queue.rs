@@ -1,6 +1,7 @@
 //! Placement groups that need work, and the order in which they get a sweep or a pass.
 
 use std::collections::BTreeMap;
+use std::future::{pending, ready};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,16 +9,19 @@ use cairn_census::Census;
 use cairn_census::reports::Obstacle;
 use cairn_census::schedule::{self, Job, Load};
 use cairn_cluster_client::topology::Layout;
-use cairn_runtime::jobs::{self, DiskNeed, Interval, NoGroups};
+use cairn_runtime::jobs::{self, DiskNeed, Failure, Interval, JobResult, NoGroups, Outcome};
 use cairn_runtime::{Backoff, Mutex};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use tokio::sync::watch;
 
 use super::pass::{self, Assignment, PassResult, Sequel};
 use super::{Backlog, Urgency, sweep};
 use crate::coordinator::Term;
+use crate::disk_states::Outline;
 
 /// Interval at which the queue is checked for passes that are due.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -280,39 +284,59 @@ impl GroupWork {
     }
 }
 
+/// Running sweeps and passes.
+struct Dispatcher<'a, 'term> {
+    term: &'a Term<'term>,
+    changes: watch::Receiver<Option<Outline>>,
+    passes: FuturesUnordered<BoxFuture<'a, (PlacementGroupId, PassResult)>>,
+    sweeps: FuturesUnordered<BoxFuture<'a, ()>>,
+    /// Failure of the pass that has ended since the last run.
+    failure: Option<Failure>,
+}
+
 /// Runs the sweeps and passes that are due, forever.
 pub(super) async fn run(term: &Term<'_>) {
-    let mut changes = term.disks.changes();
-    let mut passes = FuturesUnordered::new();
-    let mut sweeps = FuturesUnordered::new();
-    let mut last_error = None;
-    let mut dispatch = jobs::Job::new(
+    let dispatcher = Dispatcher {
+        term,
+        changes: term.disks.changes(),
+        passes: FuturesUnordered::new(),
+        sweeps: FuturesUnordered::new(),
+        failure: None,
+    };
+    let job = jobs::Job::new(
         "repair lost data",
         Interval::Beat(CHECK_INTERVAL),
         NoGroups,
         DiskNeed::None,
     )
-    .at_once();
-    loop {
-        let mut run = tokio::select! {
-            Some((group, result)) = passes.next() => {
-                let result: PassResult = result;
-                last_error = result.error.clone().or(last_error);
-                term.queue.finish(group, result, term.now());
-                dispatch.wait_next(Interval::NONE);
-                continue;
+    .at_once()
+    .with_own_finding();
+    job.repeat_or_wake(
+        dispatcher,
+        |dispatcher| Box::pin(dispatcher.finish_next()),
+        |dispatcher, _| Box::pin(ready(dispatcher.start_due())),
+    )
+    .await;
+}
+
+impl Dispatcher<'_, '_> {
+    /// Drives the sweeps and passes until one has ended. Cancel safe.
+    async fn finish_next(&mut self) {
+        tokio::select! {
+            Some((group, result)) = self.passes.next() => {
+                let error = result.error.as_deref();
+                self.failure = error.map(|error| Failure::of(format!("placement group {group}"), error));
+                self.term.queue.finish(group, result, self.term.now());
             }
-            Some(()) = sweeps.next() => {
-                dispatch.wait_next(Interval::NONE);
-                continue;
-            }
-            run = dispatch.due() => run,
-        };
-        if let Some(error) = last_error.take() {
-            run.fail_because(&error);
+            Some(()) = self.sweeps.next() => {}
+            else => pending().await,
         }
+    }
+
+    fn start_due(&mut self) -> JobResult {
+        let term = self.term;
         let layout = term.topology.current();
-        let have_disks_changed = changes.borrow_and_update().has_changed();
+        let have_disks_changed = self.changes.borrow_and_update().has_changed();
         let census = term.census.last();
         term.queue
             .follow(&layout, census.as_deref(), have_disks_changed, term.now());
@@ -324,15 +348,17 @@ pub(super) async fn run(term: &Term<'_>) {
                 .into_iter()
                 .partition(|job| job.targets.iter().any(is_slow));
             for groups in [schedule::sweeps(&prompt), schedule::sweeps(&slow)].concat() {
-                sweeps.push(sweep::run(term, Arc::clone(&layout), groups));
+                self.sweeps
+                    .push(Box::pin(sweep::run(term, Arc::clone(&layout), groups)));
             }
             for assignment in assignments {
                 let layout = Arc::clone(&layout);
-                passes.push(async move {
+                self.passes.push(Box::pin(async move {
                     let result = pass::run(term, &layout, &assignment).await;
                     (assignment.group.id, result)
-                });
+                }));
             }
         }
+        self.failure.take().map_or(Ok(Outcome::Done), Err)
     }
 }

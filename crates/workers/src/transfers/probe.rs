@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cairn_census::tiers::{TierFailure, TierState};
 use cairn_cluster_client::{Changes, MutateError, WorkRecords};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, Outcome};
 use cairn_types::id::GroupId;
 use futures::future::join_all;
 
@@ -34,39 +34,43 @@ struct Prober<'a> {
 /// Probes the tiers that are in use, and keeps the record of this node's failures up to date. Ends only if the process
 /// has no tier, and no record of kept space is left.
 pub(super) async fn run(transfers: &Transfers, is_responsible: &IsResponsible, node: &str) {
-    let mut prober = Prober {
+    let prober = Prober {
         transfers,
         records: WorkRecords::new(transfers.meta.clone()),
         node,
         state: None,
     };
-    let mut job = Job::new(
+    let job = Job::new(
         "probe the cold tiers",
         Interval::ScaledBeat(CHECK_INTERVAL),
         Changes::new(&transfers.meta),
         DiskNeed::None,
     )
     .with_retry_delay(RETRY_INTERVAL)
-    .at_once();
-    loop {
-        let mut run = job.due().await;
-        if job.groups().take(GroupId::ROOT) {
-            prober.state = None;
-        }
-        let is_root_leader = is_responsible(GroupId::ROOT);
-        match run.perform(prober.advance(is_root_leader)).await {
-            Ok(_) if prober.has_no_work() => return,
-            Ok(false) if prober.failures().is_empty() => run.stand_by(),
-            Ok(false) => run.skip(),
-            Ok(true) => {
-                if let Some(failure) = prober.failures().first() {
-                    run.fail_because(&failure.reason);
-                    job.wait_next(Interval::ScaledBeat(CHECK_INTERVAL));
-                }
+    .at_once()
+    .with_own_finding();
+    job.repeat((prober, is_responsible), |(prober, is_responsible), run| {
+        Box::pin(async move {
+            if run.groups().take(GroupId::ROOT) {
+                prober.state = None;
             }
-            Err(error) => tracing::debug!(%error, "failed to record the state of the cold tiers"),
-        }
-    }
+            let is_root_leader = is_responsible(GroupId::ROOT);
+            let has_probed = prober.advance(is_root_leader).await?;
+            if prober.has_no_work() {
+                return Ok(Outcome::Finished);
+            }
+            match prober.failures().first() {
+                None if has_probed => Ok(Outcome::Done),
+                None => Ok(Outcome::StandBy),
+                Some(failure) if has_probed => {
+                    run.wait_next(Interval::ScaledBeat(CHECK_INTERVAL));
+                    Err(failure.reason.as_str().into())
+                }
+                Some(_) => Ok(Outcome::NotDue),
+            }
+        })
+    })
+    .await;
 }
 
 impl Prober<'_> {

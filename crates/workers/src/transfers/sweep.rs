@@ -13,12 +13,11 @@ use cairn_census::deletion::{Evidence, Item};
 use cairn_census::history::{History, place_of_tier};
 use cairn_census::tiers::TierState;
 use cairn_cluster_client::{Changes, WorkRecords};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, JobResult, Outcome};
 use cairn_runtime::polling;
 use cairn_s3_client::Space;
 use cairn_types::archive::RemoteCopy;
 use cairn_types::id::GroupId;
-use cairn_types::namespace::LIFECYCLE_VERSION;
 use cairn_types::namespace::data::UnreferencedCopy;
 use cairn_types::time::Timestamp;
 use futures::future::BoxFuture;
@@ -107,59 +106,46 @@ impl Transfers {
                 SWEEP_INTERVAL
             };
             let interval = polling::scaled(interval).min(day);
-            let mut pace = Pace {
+            let pace = Pace {
                 interval,
                 next: Duration::ZERO,
                 places: None,
             };
-            while self.meta.apply_version().await.unwrap_or(0) < LIFECYCLE_VERSION {
-                tokio::time::sleep(interval).await;
-            }
-            let mut swept = BTreeMap::<GroupId, SweptGroup>::new();
-            let mut job = Job::new(
+            let swept = BTreeMap::<GroupId, SweptGroup>::new();
+            let job = Job::new(
                 "delete freed copies in tiers",
                 Interval::Pause(polling::scaled(SWEEP_INTERVAL).min(day)),
                 Changes::new(&self.meta),
                 DiskNeed::None,
             )
             .at_once();
-            loop {
-                let mut run = job.due().await;
-                let places = self.changed_places(job.groups()).await;
-                if !pace.is_due(self.meta.clock().monotonic(), places) {
-                    run.skip();
-                    continue;
-                }
-                let mut pass = Pass {
-                    transfers: &self,
-                    is_responsible: &is_responsible,
-                    points: points.as_ref(),
-                    grace: ABANDONED_GRACE.min(day),
-                    last_error: None,
-                    unavailable: BTreeSet::new(),
-                };
-                swept.retain(|group, _| is_responsible(*group));
-                pass.notice_deleted_points(&mut swept).await;
-                for &group in &self.topology.current().topology().data_groups {
-                    if !is_responsible(group) {
-                        continue;
-                    }
-                    let known = swept.entry(group).or_default();
-                    if !job.groups().take(group) && known.is_settled {
-                        continue;
-                    }
-                    let result = run.perform(pass.sweep_group(group, &mut known.holds)).await;
-                    known.is_settled = matches!(result, Ok(true));
-                    if let Err(error) = result {
-                        tracing::debug!(%error, %group, "failed to sweep remote copies");
-                    }
-                }
-                if let Some(error) = pass.last_error {
-                    run.fail_because(&error);
-                    let pause = RETRY_INTERVAL.min(day).max(interval);
-                    job.wait_next(Interval::Pause(pause));
-                }
-            }
+            let state = (self, is_responsible, points, pace, swept);
+            job.repeat(
+                state,
+                move |(transfers, is_responsible, points, pace, swept), run| {
+                    Box::pin(async move {
+                        let places = transfers.changed_places(run.groups()).await;
+                        if !pace.is_due(transfers.meta.clock().monotonic(), places) {
+                            return Ok(Outcome::NotDue);
+                        }
+                        let mut pass = Pass {
+                            transfers,
+                            is_responsible,
+                            points: &**points,
+                            grace: ABANDONED_GRACE.min(day),
+                            last_error: None,
+                            unavailable: BTreeSet::new(),
+                        };
+                        let result = pass.sweep_groups(swept, run.groups()).await;
+                        if let Some(error) = pass.last_error {
+                            run.wait_next(Interval::Pause(RETRY_INTERVAL.min(day).max(interval)));
+                            return Err(error.into());
+                        }
+                        result
+                    })
+                },
+            )
+            .await;
         })
     }
 
@@ -213,6 +199,34 @@ impl Pass<'_> {
             }
             Err(error) => self.record_backup_failure(&error),
         }
+    }
+
+    /// Sweeps the groups of this process, except those that are settled and unchanged.
+    async fn sweep_groups(
+        &mut self,
+        swept: &mut BTreeMap<GroupId, SweptGroup>,
+        changes: &mut Changes,
+    ) -> JobResult {
+        let is_responsible = self.is_responsible;
+        swept.retain(|group, _| is_responsible(*group));
+        self.notice_deleted_points(swept).await;
+        let layout = self.transfers.topology.current();
+        let mut result = Ok(Outcome::Done);
+        for &group in &layout.topology().data_groups {
+            if !is_responsible(group) {
+                continue;
+            }
+            let known = swept.entry(group).or_default();
+            if !changes.take(group) && known.is_settled {
+                continue;
+            }
+            let is_settled = Box::pin(self.sweep_group(group, &mut known.holds)).await;
+            known.is_settled = matches!(is_settled, Ok(true));
+            if let Err(error) = is_settled {
+                result = Err(Failure::of(format!("group {group}"), error));
+            }
+        }
+        result
     }
 
     /// Goes through the unreferenced copies of a group once. Returns whether it has found that there are none, except
@@ -328,7 +342,6 @@ impl Pass<'_> {
 
     /// Records that the points cannot be read. The backup has its own findings for that.
     fn record_backup_failure(&mut self, error: &io::Error) {
-        tracing::debug!(%error, "failed to read the backup, so freed copies stay in the cold tiers");
         self.last_error = Some(format!("read the backup: {error}"));
     }
 

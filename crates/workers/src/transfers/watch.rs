@@ -9,12 +9,12 @@ use cairn_census::GivenUp;
 use cairn_census::history::History;
 use cairn_census::tiers::{ComparedTier, LostVersion, TierReport, TierState, mapped_tiers};
 use cairn_cluster_client::{Changes, MutateError, QueryError, WorkRecords};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, Outcome};
 use cairn_runtime::{Backoff, disk_sleep, millis, polling};
 use cairn_s3_client::Bucket;
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::{DataQuery, DataView, MAINTENANCE_VERSION, TIER_CHECK_VERSION};
+use cairn_types::namespace::{DataQuery, DataView};
 use cairn_types::time::Timestamp;
 use cairn_types::version::NamedVersion;
 use futures::future::BoxFuture;
@@ -24,9 +24,6 @@ use crate::IsResponsible;
 
 /// Interval at which a request is noticed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Pause between two looks at a format that is not active yet.
-const FORMAT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Shortest pause between two looks at the lost versions.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(10);
@@ -72,22 +69,10 @@ impl Transfers {
         settings: TierWatchSettings,
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let probing = async {
-                self.await_format(MAINTENANCE_VERSION).await;
-                probe::run(&self, &is_responsible, &settings.node).await;
-            };
-            let comparing = async {
-                self.await_format(TIER_CHECK_VERSION).await;
-                Watcher::new(&self, &settings).run(&is_responsible).await;
-            };
+            let probing = probe::run(&self, &is_responsible, &settings.node);
+            let comparing = Watcher::new(&self, &settings).run(&is_responsible);
             tokio::join!(Box::pin(probing), Box::pin(comparing));
         })
-    }
-
-    async fn await_format(&self, version: u32) {
-        while self.meta.apply_version().await.unwrap_or(0) < version {
-            tokio::time::sleep(polling::scaled(FORMAT_INTERVAL)).await;
-        }
     }
 }
 
@@ -106,8 +91,8 @@ impl<'a> Watcher<'a> {
         }
     }
 
-    async fn run(mut self, is_responsible: &IsResponsible) {
-        let mut job = Job::new(
+    async fn run(self, is_responsible: &IsResponsible) {
+        let job = Job::new(
             "compare the cold tiers with the metadata",
             Interval::ScaledBeat(CHECK_INTERVAL),
             Changes::new(&self.transfers.meta),
@@ -115,19 +100,21 @@ impl<'a> Watcher<'a> {
         )
         .with_backoff(METADATA_BACKOFF)
         .at_once();
-        loop {
-            let mut run = job.due().await;
-            if !is_responsible(GroupId::ROOT) {
-                self.state = None;
-                run.stand_by();
-                continue;
-            }
-            match run.perform(self.advance(job.groups())).await {
-                Ok(true) => {}
-                Ok(false) => run.stand_by(),
-                Err(error) => tracing::debug!(%error, "failed to compare the cold tiers"),
-            }
-        }
+        job.repeat((self, is_responsible), |(watcher, is_responsible), run| {
+            Box::pin(async move {
+                if !is_responsible(GroupId::ROOT) {
+                    watcher.state = None;
+                    return Ok(Outcome::StandBy);
+                }
+                let has_compared = watcher.advance(run.groups()).await?;
+                Ok(if has_compared {
+                    Outcome::Done
+                } else {
+                    Outcome::StandBy
+                })
+            })
+        })
+        .await;
     }
 
     /// Does the work that is due. Returns whether there was any.

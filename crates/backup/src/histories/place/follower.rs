@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cairn_census::history::History;
 use cairn_meta::BackupStore;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::polling;
 
 use super::{Connection, Place};
@@ -27,34 +27,35 @@ const NOT_SHARED: &str = "the place lacks the leader's mark on this node: mount 
 impl Place {
     /// Looks for the leader's mark, and reports each time why it is not found; `None` if nothing is known to be wrong.
     /// Runs forever.
-    pub(crate) async fn follow(&self, is_directory: bool, report: impl Fn(Option<String>)) {
+    pub(crate) async fn follow(&self, is_directory: bool, report: impl Fn(Option<String>) + Send) {
         let routine = if is_directory {
             DIRECTORY_INTERVAL
         } else {
             BUCKET_INTERVAL
         };
-        let mut job = Job::new(
+        let job = Job::new(
             "compare the backup place with the leader's",
             Interval::Pause(polling::scaled(routine)),
             NoGroups,
             DiskNeed::None,
         )
-        .at_once();
-        loop {
-            let mut run = job.due().await;
-            let outcome = match self.connection.get().filter(|_| !self.is_paused()) {
-                Some(connection) => self.find_mark(connection).await,
-                None => None,
-            };
-            if !matches!(outcome, Some(Ok(()))) {
-                job.wait_next(Interval::Pause(polling::scaled(RETRY_INTERVAL)));
-            }
-            report(
-                outcome
-                    .and_then(Result::err)
-                    .inspect(|error| run.fail_because(error)),
-            );
-        }
+        .at_once()
+        .with_own_finding();
+        job.repeat((self, report), |(place, report), run| {
+            Box::pin(async move {
+                let outcome = match place.connection.get().filter(|_| !place.is_paused()) {
+                    Some(connection) => place.find_mark(connection).await,
+                    None => None,
+                };
+                if !matches!(outcome, Some(Ok(()))) {
+                    run.wait_next(Interval::Pause(polling::scaled(RETRY_INTERVAL)));
+                }
+                let error = outcome.and_then(Result::err);
+                report(error.clone());
+                error.map_or(Ok(Outcome::Done), |error| Err(error.into()))
+            })
+        })
+        .await;
     }
 
     /// Returns `None` if the leader has left no mark yet, or the metadata does not reply.

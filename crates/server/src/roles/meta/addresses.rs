@@ -7,7 +7,7 @@ use cairn_cluster_client::TopologyCache;
 use cairn_meta::Dial;
 use cairn_rpc::identity::Role;
 use cairn_rpc::socket::Dialer;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{RwLock, Tasks};
 use cairn_types::id::NodeId;
 
@@ -33,18 +33,23 @@ pub(super) fn follow_topology(addresses: &Addresses, topology: &TopologyCache, t
     let addresses = addresses.clone();
     let topology = topology.clone();
     tasks.spawn_essential("follow addresses", async move {
-        let mut last_epoch = None;
+        let last_epoch = None;
         let interval = Interval::Beat(registration::TOPOLOGY_CHECK_INTERVAL);
-        let mut job = Job::new("follow addresses", interval, NoGroups, DiskNeed::None).at_once();
-        loop {
-            let _run = job.due().await;
-            let layout = topology.current();
-            let epoch = layout.topology().epoch;
-            // An unchanged topology must not overwrite addresses that were rediscovered since.
-            if last_epoch.replace(epoch) != Some(epoch) {
-                let nodes = layout.topology().meta_nodes.iter();
-                *addresses.write() = nodes.map(|node| (node.id, node.address.clone())).collect();
-            }
-        }
+        let job = Job::new("follow addresses", interval, NoGroups, DiskNeed::None).at_once();
+        let state = (addresses, topology, last_epoch);
+        job.repeat(state, |(addresses, topology, last_epoch), _| {
+            Box::pin(async move {
+                let layout = topology.current();
+                let epoch = layout.topology().epoch;
+                // An unchanged topology must not overwrite addresses that were rediscovered since.
+                if last_epoch.replace(epoch) != Some(epoch) {
+                    let nodes = layout.topology().meta_nodes.iter();
+                    *addresses.write() =
+                        nodes.map(|node| (node.id, node.address.clone())).collect();
+                }
+                Ok(Outcome::Done)
+            })
+        })
+        .await;
     });
 }

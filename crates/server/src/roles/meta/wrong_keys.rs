@@ -9,7 +9,7 @@ use std::time::Duration;
 use cairn_backup::metadata::MetadataBackup;
 use cairn_master_key::KeyGuard;
 use cairn_meta::Meta;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{Tasks, timer_now};
 
 /// Interval at which a new term as the leader is noticed.
@@ -26,39 +26,34 @@ pub(super) fn guard(meta: &Arc<Meta>, backup: &MetadataBackup, guard: &KeyGuard,
 }
 
 async fn keep_checking(meta: Weak<Meta>, guard: KeyGuard) {
-    let mut job = Job::new(
+    let job = Job::new(
         "check the leader's master keys",
         Interval::ScaledBeat(TERM_INTERVAL),
         NoGroups,
         DiskNeed::None,
     );
-    let mut passed_term = None;
-    let mut next_check = timer_now();
-    loop {
-        let mut run = job.due().await;
+    let passed_term = None;
+    let next_check = timer_now();
+    let state = (meta, guard, passed_term, next_check);
+    job.repeat(state, |(meta, guard, passed_term, next_check), _| {
+Box::pin(async move {
         let Some(term) = meta.upgrade().and_then(|meta| meta.root_term()) else {
-            run.stand_by();
-            continue;
+            return Ok(Outcome::StandBy);
         };
-        if passed_term == Some(term) && timer_now() < next_check {
-            run.skip();
-            continue;
+        if *passed_term == Some(term) && timer_now() < *next_check {
+            return Ok(Outcome::NotDue);
         }
-        match guard.examine().await {
-            Ok(None) => {
-                passed_term = Some(term);
-                next_check = timer_now() + RECHECK_INTERVAL;
-            }
-            Ok(Some(wrong)) => {
-                if let Some(meta) = meta.upgrade()
-                    && meta.hand_over_root(&wrong.successors).await
-                {
-                    tracing::info!(needed = %wrong.needed, "handed over group 0 to a node that has the master key");
-                } else {
-                    run.fail_because("no metadata node with the store's master key has taken over");
-                }
-            }
-            Err(error) => run.fail(&error),
-        }
-    }
+        let Some(wrong) = guard.examine().await? else {
+*passed_term = Some(term);
+*next_check = timer_now() + RECHECK_INTERVAL;
+return Ok(Outcome::Done);
+};
+if let Some(meta) = meta.upgrade() && meta.hand_over_root(&wrong.successors).await {
+tracing::info!(needed = %wrong.needed, "handed over group 0 to a node that has the master key");
+return Ok(Outcome::Done);
+}
+Err("no metadata node with the store's master key has taken over".into())
+})
+})
+.await;
 }

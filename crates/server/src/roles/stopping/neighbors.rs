@@ -11,7 +11,7 @@ use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;
 use cairn_rpc::turns::{Absence, GetTurnResponse, Phase, get_turn};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_types::cluster::{DiskHealth, PlacementGroup, ReplicaState};
 use cairn_types::id::{DiskId, NodeId};
 use futures::future::join_all;
@@ -168,16 +168,20 @@ impl Neighbors {
     /// Surveys the neighbors periodically, until the future is dropped.
     pub(super) async fn watch(&mut self) -> Infallible {
         let interval = Interval::ScaledBeat(ROUTINE_WATCH_INTERVAL);
-        let mut job = Job::new("survey neighbors", interval, NoGroups, DiskNeed::None).at_once();
-        loop {
-            let _run = job.due().await;
-            let lagging = self.find_lagging().await;
-            let survey = self.survey(&lagging).await;
-            let mut neighbors = survey.neighbors.iter();
-            if neighbors.any(|neighbor| neighbor.condition != Condition::Serving) {
-                job.wait_next(Interval::Beat(WATCH_INTERVAL));
-            }
-        }
+        let job = Job::new("survey neighbors", interval, NoGroups, DiskNeed::None).at_once();
+        job.repeat(self, |surveyor, run| {
+            Box::pin(async move {
+                let lagging = surveyor.find_lagging().await;
+                let survey = surveyor.survey(&lagging).await;
+                let mut neighbors = survey.neighbors.iter();
+                if neighbors.any(|neighbor| neighbor.condition != Condition::Serving) {
+                    run.wait_next(Interval::Beat(WATCH_INTERVAL));
+                }
+                Ok(Outcome::Done)
+            })
+        })
+        .await;
+        unreachable!("the job never finishes")
     }
 
     /// Returns the voters that have not caught up with this node in all groups.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cairn_admin_api::Medium;
 use cairn_cluster_client::shards::SharedDisk;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::threads;
 use cairn_storage::Storage;
 
@@ -15,25 +15,27 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Passes the shared disks to `storage` now, and after each change of its disks.
 pub(super) async fn keep_reporting(storage: Arc<Storage>) {
-    let mut known = Vec::new();
-    let mut job = Job::new(
+    let known = Vec::new();
+    let job = Job::new(
         "find shared disks",
         Interval::ScaledBeat(CHECK_INTERVAL),
         NoGroups,
         DiskNeed::None,
     )
     .at_once();
-    loop {
-        let _run = job.due().await;
-        let disks = storage.disks();
-        if disks != known {
-            let paths: Vec<_> = disks.iter().map(|disk| disk.path.clone()).collect();
-            if let Ok(shared) = threads::spawn_blocking(move || shared_among(&paths)).await {
+    job.repeat((storage, known), |(storage, known), _| {
+        Box::pin(async move {
+            let disks = storage.disks();
+            if disks != *known {
+                let paths: Vec<_> = disks.iter().map(|disk| disk.path.clone()).collect();
+                let shared = threads::spawn_blocking(move || shared_among(&paths)).await?;
                 storage.set_shared_disks(shared);
-                known = disks;
+                *known = disks;
             }
-        }
-    }
+            Ok(Outcome::Done)
+        })
+    })
+    .await;
 }
 
 /// Returns the directories that would fail together with another one. Blocks.

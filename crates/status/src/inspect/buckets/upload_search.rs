@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cairn_cluster_client::{Buckets, MetaClient, QueryError, Schedule, TopologyCache, Uploads};
 use cairn_lifecycle::Configuration;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{millis, polling};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::namespace::Refusal;
@@ -47,29 +47,31 @@ pub fn search_abandoned_uploads(
     checks: SelfChecks,
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let pause = |duration| Interval::Pause(polling::scaled(duration));
-        let mut job = Job::new(
+        let job = Job::new(
             "search for abandoned uploads",
             pause(SEARCH_INTERVAL),
             NoGroups,
             DiskNeed::Awake,
         )
-        .with_retry_delay(polling::scaled(RECHECK_INTERVAL));
-        job.wait_next(pause(START_GRACE));
-        loop {
-            let mut run = job.due().await;
-            let groups = topology.current().topology().data_groups.clone();
-            match run.perform(search(&meta, &groups)).await {
-                Ok(uploads) => {
-                    if !uploads.is_empty() {
-                        job.wait_next(pause(RECHECK_INTERVAL));
-                    }
-                    checks.set_abandoned_uploads(uploads);
+        .with_retry_delay(polling::scaled(RECHECK_INTERVAL))
+        .first_after(pause(START_GRACE));
+        job.repeat((meta, topology, checks), |(meta, topology, checks), run| {
+            Box::pin(async move {
+                let groups = topology.current().topology().data_groups.clone();
+                let uploads = search(meta, &groups).await?;
+                if !uploads.is_empty() {
+                    run.wait_next(pause(RECHECK_INTERVAL));
                 }
-                Err(error) => tracing::debug!(%error, "failed to search for abandoned uploads"),
-            }
-        }
+                checks.set_abandoned_uploads(uploads);
+                Ok(Outcome::Done)
+            })
+        })
+        .await;
     })
+}
+
+fn pause(duration: Duration) -> Interval {
+    Interval::Pause(polling::scaled(duration))
 }
 
 /// Visits the buckets that have open uploads. Without open uploads, this takes one query per group.
