@@ -4,6 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use anyhow::Result;
+use cairn_census::GivenUp;
 use cairn_census::history::{PlaceObstacle, PlaceRecord};
 use cairn_census::tiers::TierInventory;
 use cairn_types::archive::RemoteCopy;
@@ -16,7 +17,7 @@ const SAMPLE_LEN: usize = 16;
 /// Number of failed lookups after which a tier counts as away.
 const FAILURES_MAX: usize = 3;
 
-/// Names of some copies of a tier, each with whether a version refers to it.
+/// Names of some copies of a tier, each with whether it is required: a version refers to it, and is not given up.
 pub(super) struct Sample {
     /// Monotonic time.
     taken_at: Duration,
@@ -27,11 +28,11 @@ pub(super) struct Sample {
 enum Presence {
     /// The tier has all copies that it must have.
     Whole,
-    /// No copy of a version is missing, but some are unreadable, or none was found.
+    /// No required copy is missing, but some are unreadable, or none was found.
     Doubtful,
     /// A lookup has failed, and none has found its copy or shown a loss.
     Unknown(io::Error),
-    /// The copy of a version is missing.
+    /// A required copy is missing.
     Incomplete,
 }
 
@@ -98,25 +99,32 @@ impl Place {
                 return Ok(Presence::Whole);
             }
             let contents = inventory.tiers.remove(tier).unwrap_or_default();
-            let mut sample = Vec::from_iter(contents.sample);
-            sample.sort_by_key(|(_, len)| len.is_none());
-            let names = sample.into_iter().take(SAMPLE_LEN).map(|(id, len)| {
-                let tier = tier.to_owned();
-                (RemoteCopy { id, tier }.name(), len.is_some())
+            let given_up = GivenUp::load(meta).await?;
+            let copies = contents.sample.into_iter().map(|(id, len)| {
+                let name = RemoteCopy {
+                    id,
+                    tier: tier.to_owned(),
+                }
+                .name();
+                let is_required = len.is_some() && !given_up.contains(&format!("{tier}/{name}"));
+                (name, is_required)
             });
+            let mut copies: Vec<_> = copies.collect();
+            copies.sort_by_key(|(_, is_required)| !is_required);
+            copies.truncate(SAMPLE_LEN);
             progress.sample = Some(Sample {
                 taken_at: now,
-                copies: names.collect(),
+                copies,
             });
         }
         let mut has_found_one = false;
         let mut has_missed_one = false;
         let mut failures = Vec::new();
-        for (name, has_version) in progress.sample.iter().flat_map(|sample| &sample.copies) {
+        for (name, is_required) in progress.sample.iter().flat_map(|sample| &sample.copies) {
             match self.files.get_range(name, 0..1).await {
                 Ok(Some(_)) => has_found_one = true,
                 // A copy without a version may never have been written.
-                Ok(None) => has_missed_one |= has_version,
+                Ok(None) => has_missed_one |= is_required,
                 Err(error) => failures.push(error),
             }
             if failures.len() == FAILURES_MAX {
