@@ -279,6 +279,8 @@ def check_user_policies(server: Store, manifest: Json) -> Iterator[str]:
 
 def check_contents(server: Store, manifest: Json, release: Path, stage: str) -> Iterator[str]:
     """Compares everything that is stored with the manifest, and leaves it unchanged."""
+    state = server.report("status")["format"]
+    yield from differences(state["supported"], state["active"], f"{stage}: metadata format")
     expected = by_version(corrected(manifest["buckets"]), release)
     yield from (f"{stage}: {difference}" for difference in check_permissions(server, manifest))
     yield from differences(expected, by_version(describe_buckets(server, manifest), release), stage)
@@ -448,14 +450,9 @@ def check_fixed_cluster(binary: Path, manifest: Json, release: Path, scratch: Pa
     yield from check_released_points(binary, manifest, release, scratch)
     with FixedCluster(binary, scratch, manifest["nodes"], manifest["root"]) as cluster:
 
-        def has_newest_format() -> bool:
-            state = cluster.report("status")["format"]
-            return state["active"] == state["supported"]
-
         def has_all_disks() -> bool:
             return all(disk["condition"] == "in" for disk in cluster.report("status")["disks"])
 
-        wait_until(has_newest_format, "the newest format is active", interval_seconds=0.5, ignored=(TypeError,))
         wait_until(has_all_disks, "all disks are in", interval_seconds=0.5)
         yield from check_contents(cluster, manifest, release, "cluster")
         # Parity must not hide that a shard is no longer found.

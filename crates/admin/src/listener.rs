@@ -71,6 +71,8 @@ pub struct AdminListener {
     probe: Probe,
     metrics_access: OnceLock<MetricsAccess>,
     admin: SetOnce<Admin>,
+    /// API for the few commands that work before `admin` is set, while the metadata format is too old.
+    upgrade_admin: OnceLock<Admin>,
     mode: Mode,
     /// Port of the S3 API of one server, for the page `/`; `None` in a cluster.
     s3_port: Option<u16>,
@@ -99,6 +101,7 @@ impl AdminListener {
             probe,
             metrics_access: OnceLock::new(),
             admin: SetOnce::new(),
+            upgrade_admin: OnceLock::new(),
             mode,
             s3_port,
             controls: OnceLock::new(),
@@ -141,6 +144,12 @@ impl AdminListener {
         });
         // Ignoring a second `Admin` is safe: it would come from the same process, so it would be equivalent.
         let _ = self.admin.set(admin);
+    }
+
+    /// Enables the status and the commands that get past a dead node, while the metadata format is too old for
+    /// [`Self::open`]. Later calls have no effect.
+    pub fn open_for_upgrade(&self, admin: Admin) {
+        self.upgrade_admin.get_or_init(|| admin);
     }
 
     /// Serves `pages` on all paths that are not reserved, to at most `slot_count` connections besides
@@ -241,7 +250,19 @@ impl AdminListener {
                 };
                 Box::pin(changing).await
             }
-            Route::Command(endpoint) => endpoint.respond(self.admin.get()?, request).await,
+            Route::Command(endpoint) => {
+                let admin = match self.admin.get() {
+                    Some(admin) => admin,
+                    None if endpoint.works_in_old_format() => self.upgrade_admin.get()?,
+                    None => {
+                        return self
+                            .upgrade_admin
+                            .get()
+                            .map(|_| Err(messages::format_too_old()));
+                    }
+                };
+                endpoint.respond(admin, request).await
+            }
         })
     }
 
@@ -273,6 +294,9 @@ impl AdminListener {
     fn healthy(&self) -> Response<Full<Bytes>> {
         let health = match ((self.probe)(), self.admin.get()) {
             (Readiness::Ready, Some(admin)) => admin.monitor.health(),
+            (Readiness::Ready, None) if self.upgrade_admin.get().is_some() => {
+                Readiness::NotReady(NotReadyReason::FormatTooOld)
+            }
             (Readiness::Ready, None) if self.s3_port.is_none() => {
                 let reason =
                     "storage nodes do not check the cluster: use a gateway or a metadata node\n";

@@ -86,7 +86,11 @@ fn admit<T>(
     check_caller(node, callers, &metadata)?;
     if let Some(caller) = caller(&metadata) {
         let now = node.clock().monotonic();
-        node.processes().record(now, caller, None);
+        let mut processes = node.processes();
+        processes.record(now, caller, None);
+        // The reports of a refused process are still accepted, so that the status names the process.
+        let checked = processes.check_release(caller);
+        checked.map_err(|older| refused(Status::unavailable(older.to_string())))?;
     }
     Ok((metadata, message))
 }

@@ -19,6 +19,7 @@ use std::future::Future;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cairn_admin::listener::{AdminListener, Probe};
@@ -47,6 +48,7 @@ use cairn_startup::system::shutdown::{self, EXIT_TIMEOUT};
 use cairn_startup::system::signals::{Signals, StopSignals};
 use cairn_startup::system::sockets;
 use cairn_status::inspect::SelfChecks;
+use cairn_status::monitor::Monitor;
 use cairn_storage::config::{MOUNT_FILES, Mount};
 use cairn_types::id::{ClusterId, NodeId};
 use futures::future::LocalBoxFuture;
@@ -57,6 +59,9 @@ use members::{KnownMembers, MemberFiles, MemberKeeper};
 pub(crate) use restore::{check_members_are_new, check_nobody_runs, offered_disks};
 use stopping::Stop;
 use transport::Transport;
+
+/// Time within which a new cluster, or one that needs no newer metadata format, ends the wait for the format.
+const FORMAT_GRACE: Duration = Duration::from_secs(2);
 
 /// Role that is ready to start. A simulation starts many in one process, each with its own clock and disks.
 pub struct RoleSetup {
@@ -296,6 +301,32 @@ impl Process {
         services.settings_keeper(&self.config, &self.remotes, kind, &self.checks)
     }
 
+    /// Waits until the metadata format is new enough for requests and background work. If that takes longer than a
+    /// moment, the admin API serves the status meanwhile, and `readiness` becomes the probe.
+    async fn wait_for_format(
+        &self,
+        role: Role,
+        services: &Services,
+        readiness: impl Fn() -> Readiness + Send + Sync + 'static,
+    ) {
+        let meta = &services.clients.meta;
+        if tokio::time::timeout(FORMAT_GRACE, meta.wait_for_format())
+            .await
+            .is_ok()
+        {
+            return;
+        }
+        tracing::info!("waiting for a newer metadata format: see `cairn admin status`");
+        // This keeper is never refreshed, so that no settings are adopted or applied yet.
+        let keeper = self.settings_keeper(services, ProcessKind::Meta(Arc::new(|| false)));
+        let admin = services.admin(&self.config, self.monitor(role, services), keeper);
+        self.console.open_for_upgrade(admin);
+        self.readiness.set(readiness);
+        meta.wait_for_format().await;
+        self.readiness
+            .set(|| Readiness::NotReady(NotReadyReason::Starting));
+    }
+
     /// Starts the monitor, and creates the admin API.
     fn start_admin(
         &self,
@@ -305,20 +336,29 @@ impl Process {
         tasks: &Tasks,
     ) -> Admin {
         let config = &self.config;
-        let clients = &services.clients;
-        let process = MonitoredProcess::new(role, config);
-        let mut monitor = process.monitor(
+        let monitor = self.monitor(role, services);
+        MonitoredProcess::new(role, config).start_monitor(
+            monitor.clone(),
+            &services.clients,
+            &self.secrets,
+            tasks,
+        );
+        services.keep_vault_token(&monitor, tasks);
+        services.admin(config, monitor, settings)
+    }
+
+    fn monitor(&self, role: Role, services: &Services) -> Monitor {
+        let config = &self.config;
+        let write_health = self.write_health.subscribe();
+        let mut monitor = MonitoredProcess::new(role, config).monitor(
             services,
             config,
             &self.secrets,
-            self.write_health.subscribe(),
+            write_health,
             None,
         );
         monitor.inspector.tls = self.transport.tls();
-        let monitor = monitor.with_self_checks(self.checks.clone());
-        process.start_monitor(monitor.clone(), clients, &self.secrets, tasks);
-        services.keep_vault_token(&monitor, tasks);
-        services.admin(config, monitor, settings)
+        monitor.with_self_checks(self.checks.clone())
     }
 
     /// Returns the address of the console for the registration of this node.

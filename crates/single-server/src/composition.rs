@@ -140,7 +140,6 @@ impl Roles {
                 "{alias} and its access key would make a stored user the root user: unset both, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY"
             );
         }
-        clients.wait_for_format().await;
         let cluster_keys = clients.cluster_keys.refresh().await;
         let cluster_keys = cluster_keys.context("read the cluster keys")?;
         let replaces_lost = config.cluster.replace_lost_master_key;

@@ -1,10 +1,11 @@
-//! Activation of the newest metadata format. `make upgrade-test` covers processes of older releases.
+//! Activation of the newest metadata format. `make upgrade-test` covers processes of the previous release.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 use cairn_cluster_tests::cluster::Cluster;
+use cairn_dev_tests::connection;
 use cairn_dev_tests::wait;
 use serde_json::{Value, json};
 
@@ -22,7 +23,7 @@ const ARGUMENTS: [&str; 5] = [
 const NODES: [&str; 3] = ["meta-1", "storage-1", "storage-2"];
 
 #[test]
-fn format_is_newest_in_a_new_cluster_and_waits_for_a_storage_node_in_an_old_one() {
+fn new_cluster_has_the_newest_format_and_an_old_one_serves_nothing_until_it_has() {
     let cluster = start_cluster("feature-gate", &ARGUMENTS);
     let status = wait_for_json(&cluster, "the newest format is active", is_upgraded);
     let newest = &status["format"]["supported"];
@@ -48,8 +49,9 @@ fn format_is_newest_in_a_new_cluster_and_waits_for_a_storage_node_in_an_old_one(
     });
     assert_eq!(status["format"]["active"], 3);
     let text = String::from_utf8(cluster.admin(&["status"]).stdout).unwrap();
-    let warning = "warning: metadata format 4 is not active yet: storage node storage-2";
-    assert!(text.contains(warning), "{text}");
+    let cause = "metadata format 4 is not active yet: storage node storage-2";
+    assert!(text.contains(cause), "{text}");
+    assert_serves_nothing(&cluster);
     for (name, reason) in [("storage-1", "is running"), ("meta-1", "no storage node")] {
         let refused = cluster.admin(&["node", "upgrade-without", name]);
         let message = String::from_utf8_lossy(&refused.stderr);
@@ -65,7 +67,32 @@ fn format_is_newest_in_a_new_cluster_and_waits_for_a_storage_node_in_an_old_one(
         status["format"]["active"] == 3 && reasons.contains("watches for older gateways")
     });
     wait_for_json(&cluster, "the newest format is active", is_upgraded);
+    let is_served = wait::until(TIMEOUT, || s3_status(&cluster) < 500);
+    assert!(is_served, "the gateway still rejects all requests");
+    cluster.admin_stdout(&["bucket", "list"]);
     cluster.finish(&[]);
+}
+
+fn assert_serves_nothing(cluster: &Cluster) {
+    let description = cluster.description();
+    let (status, reason) = description.process("gateway-1").health("/-/ready").unwrap();
+    assert_eq!((status, reason.trim()), (503, "format-too-old"));
+    assert_eq!(s3_status(cluster), 503);
+    let refused = cluster.admin(&["bucket", "create", "early"]);
+    let message = String::from_utf8_lossy(&refused.stderr);
+    assert!(message.contains("metadata format is too old"), "{message}");
+}
+
+/// Returns the status of an anonymous S3 request for a bucket that does not exist.
+fn s3_status(cluster: &Cluster) -> u16 {
+    let description = cluster.description();
+    let address = description.endpoints[0]
+        .trim_start_matches("http://")
+        .parse()
+        .unwrap();
+    connection::fetch(address, "/missing", TIMEOUT)
+        .unwrap()
+        .status
 }
 
 /// Waits until the output of `cairn admin status --json` fulfils a condition, and returns it.

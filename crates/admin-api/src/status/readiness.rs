@@ -26,6 +26,8 @@ cairn_types::words! {
         Restoring = "restoring",
         /// The cluster uses a metadata format that this release does not support.
         ReleaseTooOld = "release-too-old",
+        /// The gateway waits until the store's metadata format is raised.
+        FormatTooOld = "format-too-old",
         /// The gateway cannot decrypt the cluster's secrets.
         WrongMasterKey = "wrong-master-key",
         /// The storage node can use none of its disks.

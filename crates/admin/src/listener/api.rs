@@ -339,6 +339,19 @@ impl Endpoint {
         self.method() == Method::POST && !shows_state
     }
 
+    /// Whether the call is served while the metadata format is too old for all others.
+    pub(super) const fn works_in_old_format(self) -> bool {
+        matches!(
+            self,
+            Self::Ping
+                | Self::Status
+                | Self::Restore
+                | Self::UpgradeWithout
+                | Self::CheckRemoveNode
+                | Self::RemoveNode
+        )
+    }
+
     /// Checks the method and the signature of a request, and runs it.
     pub(super) async fn respond(
         self,

@@ -88,6 +88,13 @@ pub(super) fn starting() -> ErrorResponse {
     ErrorResponse::new(ErrorCode::Starting, "starting")
 }
 
+/// Returns the error for an endpoint that opens once the metadata format is raised.
+pub(super) fn format_too_old() -> ErrorResponse {
+    let reason =
+        "the metadata format is too old: `cairn admin status` shows what holds the new one back";
+    ErrorResponse::new(ErrorCode::Starting, reason)
+}
+
 /// Creates the response for a JSON text, which is compressed if it is long.
 pub(super) async fn compressed_response(json: String) -> Response<Full<Bytes>> {
     if json.len() <= PLAIN_LEN_MAX {

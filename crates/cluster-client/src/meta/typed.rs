@@ -3,19 +3,18 @@
 
 use std::time::Duration;
 
+use cairn_runtime::Backoff;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{
-    DataMutation, DataQuery, DataReply, DataView, Mutation, Query, Refusal, Reply, RootMutation,
-    RootQuery, RootReply, RootView, View,
+    DataMutation, DataQuery, DataReply, DataView, Mutation, PREVIOUS_RELEASE_VERSION, Query, Reply,
+    RootMutation, RootQuery, RootReply, RootView, View,
 };
+use futures::future::BoxFuture;
 
 use super::{Indexed, MetaClient, MutateError, QueryError};
 
-/// Pause between two attempts of a mutation that needs an apply version which is not active yet.
-const UPGRADE_INTERVAL: Duration = Duration::from_millis(50);
-
-/// Maximum number of such pauses, which together take ten seconds.
-const UPGRADE_PAUSES: u32 = 200;
+/// Pauses between two queries of a metadata format that is too old.
+const FORMAT_BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(200));
 
 impl MetaClient {
     /// Applies a mutation to the root group: see `mutate`.
@@ -46,25 +45,6 @@ impl MetaClient {
         })
     }
 
-    /// Like `mutate_data`, but retries for ten seconds while the mutation is refused with
-    /// `UpgradeIncomplete`. A cluster that has just started on the data of an older release needs a moment
-    /// to activate the newest apply version.
-    pub(crate) async fn mutate_data_after_upgrade(
-        &self,
-        group: GroupId,
-        mutation: DataMutation,
-    ) -> Result<Indexed<DataReply>, MutateError> {
-        for _ in 0..UPGRADE_PAUSES {
-            match self.mutate_data(group, mutation.clone()).await {
-                Err(MutateError::Refused(Refusal::UpgradeIncomplete)) => {
-                    tokio::time::sleep(UPGRADE_INTERVAL).await;
-                }
-                result => return result,
-            }
-        }
-        self.mutate_data(group, mutation).await
-    }
-
     /// Queries the root group: see `query`.
     ///
     /// # Errors
@@ -88,6 +68,20 @@ impl MetaClient {
             *self.shared.known_format.lock() = active;
         }
         Ok(active >= format)
+    }
+
+    /// Waits until the store has the metadata format of the previous release, or a newer one. Waits indefinitely, also
+    /// for the root group. Cancel safe.
+    ///
+    /// Every process calls this before it serves requests or starts background work, so that no other code has to
+    /// allow for older formats.
+    pub fn wait_for_format(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let mut backoff = FORMAT_BACKOFF;
+            while !matches!(self.has_format(PREVIOUS_RELEASE_VERSION).await, Ok(true)) {
+                tokio::time::sleep(backoff.next_delay()).await;
+            }
+        })
     }
 
     /// Returns the apply version that is active in the cluster.

@@ -27,8 +27,7 @@ pub(super) fn metadata_nodes(
     members.iter().filter_map(describe).collect()
 }
 
-/// Describes the `registered` storage nodes that do not report support for `version`. Storage nodes of
-/// earlier releases make no regular calls, so they look like nodes that are down.
+/// Describes the `registered` storage nodes that do not report support for `version`.
 ///
 /// A silent node does not count if it is `skipped`, or if a node with its name and new disks has replaced it.
 pub(super) fn storage_nodes(
@@ -49,8 +48,8 @@ pub(super) fn storage_nodes(
             Some(_) => Some(format!("storage node {name} runs an older release")),
             None if skipped.contains(&node.id) || node.is_replaced(registered) => None,
             None => Some(format!(
-                "storage node {name} runs an older release or is down (if it is gone for good, run `cairn admin \
-                 node upgrade-without {name}`)"
+                "storage node {name} does not report (if it is gone for good, run `cairn admin node \
+                 upgrade-without {name}`)"
             )),
         }
     };

@@ -152,6 +152,10 @@ async fn join(
     process.remember_members(files, &clients.topology, tasks);
     meta.keep_members();
     let services = process.services(cluster, &clients, None);
+    // The node is ready meanwhile, because tools may start the storage nodes that the format waits for only then.
+    process
+        .wait_for_format(super::Role::Meta, &services, readiness(meta))
+        .await;
     let keeper = hosted
         .follow_settings(process, &services, meta, tasks)
         .await;

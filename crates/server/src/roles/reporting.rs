@@ -45,8 +45,8 @@ struct Reporter {
 }
 
 /// Sends the first report, and starts the tasks that repeat it, reload the master keys and seal secrets
-/// again. Call this before any other request: a gateway that calls without a report counts as an older
-/// release.
+/// again. Call this before any other request: a gateway that calls without a report holds a new metadata
+/// format back.
 ///
 /// # Errors
 /// When this release is older than the cluster's format. If that turns out later, because the process was cut
@@ -87,7 +87,10 @@ pub(super) async fn start(
             reports: Some(Reports::new(client.clone())),
             replaces_lost_key: process.config.cluster.replace_lost_master_key,
         };
-        tasks.spawn_essential("reseal secrets", keys.keep_resealing());
+        tasks.spawn_essential("reseal secrets", async move {
+            keys.meta.wait_for_format().await;
+            keys.keep_resealing().await;
+        });
     }
     Ok(())
 }

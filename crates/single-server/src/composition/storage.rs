@@ -14,7 +14,6 @@ use cairn_startup::context::ProcessContext;
 use cairn_startup::keys::master_key::Secrets;
 use cairn_startup::monitoring::SINGLE_SERVER;
 use cairn_startup::nodes::disks::RegisteredStorage;
-use cairn_startup::nodes::registration::wait_for_class_support;
 use cairn_startup::nodes::sites::DiskSites;
 use cairn_startup::settings::apply_storage_settings;
 use cairn_startup::system::paths::canonical;
@@ -120,7 +119,7 @@ pub(super) async fn register_disks(
     storage: &Storage,
 ) -> Result<(Supervisor, PoolKeeper)> {
     let classes = config.disk_classes(config.data_directories())?;
-    wait_for_class_support(client, &classes).await;
+    client.wait_for_format().await;
     let topology = TopologyCache::load(client.clone())
         .await
         .context("load the topology")?;

@@ -1,56 +1,18 @@
-//! Start of key management: the wait for its metadata format, and the recovery from a lost master key.
+//! Start of key management: missing keys, and the recovery from a lost master key.
 
-use std::time::Duration;
-
-use cairn_cluster_client::Buckets;
 use cairn_config::Config;
 use cairn_keys::{KeyError, Keys};
 use cairn_master_key::is_opened_by;
 use cairn_runtime::Tasks;
 use cairn_types::account::CanonicalId;
 use cairn_types::key_names::IDENTITY_KEY;
-use cairn_types::namespace::IDENTITY_VERSION;
 use futures::future::BoxFuture;
 
 use crate::clients::Clients;
 use crate::keys::master_key::Secrets;
 use crate::services::Services;
 
-/// Longest wait for the metadata format. A process of an earlier release may hold the format back for any time.
-const FORMAT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Pause between two queries of the metadata format.
-const FORMAT_INTERVAL: Duration = Duration::from_millis(10);
-
-/// Age in milliseconds up to which a cluster may still be activating its first formats.
-const NEW_CLUSTER_AGE_MS: u64 = 60_000;
-
 impl Clients {
-    /// Waits briefly for the metadata format with encryption and IAM, so that both work from the first request on.
-    /// A new cluster and a single server activate the format right after their start. Does not delay a rolling upgrade.
-    pub fn wait_for_format(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            let buckets = Buckets::new(self.meta.clone());
-            let waiting = async {
-                while let Ok(Some(info)) = buckets.cluster().await
-                    && info.apply_version < IDENTITY_VERSION
-                {
-                    let age_ms = self.meta.clock().now().millis_since(info.created);
-                    if self.is_cluster() && age_ms >= NEW_CLUSTER_AGE_MS {
-                        break;
-                    }
-                    tokio::time::sleep(FORMAT_INTERVAL).await;
-                }
-            };
-            if tokio::time::timeout(FORMAT_TIMEOUT, waiting).await.is_err() {
-                tracing::info!(
-                    format = IDENTITY_VERSION,
-                    "IAM, and encryption before format 6, are unavailable until a newer metadata format is active"
-                );
-            }
-        })
-    }
-
     /// Gives a new version to each enabled cluster key whose master key is lost. A write would do the same, but
     /// the operator may remove `cluster.replace_lost_master_key` before each key has been used for a write.
     pub fn renew_lost_keys<'a>(

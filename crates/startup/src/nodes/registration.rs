@@ -2,8 +2,7 @@
 
 use anyhow::{Result, bail};
 use cairn_cluster_client::{MetaClient, MutateError, TopologyCache};
-use cairn_config::DiskClasses;
-use cairn_types::namespace::{LIFECYCLE_VERSION, Refusal, RootMutation};
+use cairn_types::namespace::{Refusal, RootMutation};
 use futures::future::BoxFuture;
 
 use crate::clients::attempts::Attempts;
@@ -52,26 +51,4 @@ pub fn register(client: &MetaClient, registration: RootMutation) -> BoxFuture<'_
 /// read the topology.
 pub fn after_late_run(own: impl Iterator<Item = u64>, refused: u64) -> Option<u64> {
     own.max().filter(|own| *own > refused)?.checked_add(1)
-}
-
-/// Waits until the metadata format can store classes of disks, if `classes` uses any. A disk that was
-/// registered without its class would receive the data of the default class.
-pub fn wait_for_class_support<'a>(
-    client: &'a MetaClient,
-    classes: &'a DiskClasses,
-) -> BoxFuture<'a, ()> {
-    Box::pin(async move {
-        let mut attempts = Attempts::default();
-        while classes.are_used() && !matches!(client.apply_version().await, Ok(LIFECYCLE_VERSION..))
-        {
-            if attempts.should_warn() {
-                tracing::warn!(
-                    format = LIFECYCLE_VERSION,
-                    "waiting for the metadata format with classes of disks: finish the upgrade, or remove storage.disk_class and \
-                 storage.disk_classes"
-                );
-            }
-            attempts.wait().await;
-        }
-    })
 }

@@ -11,7 +11,7 @@ use cairn_runtime::threads;
 use cairn_storage::Storage;
 use cairn_types::cluster::DiskSite;
 use cairn_types::id::DiskId;
-use cairn_types::namespace::DISK_SITE_VERSION;
+use cairn_types::namespace::PREVIOUS_RELEASE_VERSION;
 use tokio::time::timeout;
 
 /// Timeout of a look at a disk, and of the query for the format. Neither may hold up the registration for long.
@@ -22,8 +22,6 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct DiskSites {
     /// Result of the one lookup since each disk came into service.
     found: BTreeMap<DiskId, Option<DiskSite>>,
-    /// Whether the metadata format can store sites.
-    is_supported: bool,
     /// Whether `found` has a site that no registration has contained.
     has_news: bool,
 }
@@ -36,6 +34,11 @@ impl DiskSites {
         client: &MetaClient,
         topology: &TopologyCache,
     ) {
+        // A storage node also registers while the metadata format is too old, and adds the sites later.
+        let has_format = timeout(LOOKUP_TIMEOUT, client.has_format(PREVIOUS_RELEASE_VERSION));
+        if !matches!(has_format.await, Ok(Ok(true))) {
+            return;
+        }
         let mut disks = storage.disks();
         disks.retain(|disk| !storage.has_lost(&disk.path));
         // A disk may return as another device.
@@ -50,26 +53,21 @@ impl DiskSites {
             self.has_news |= site.is_some() && site.as_ref() != recorded;
             self.found.insert(disk.id, site);
         }
-        if self.has_news && !self.is_supported {
-            let version = timeout(LOOKUP_TIMEOUT, client.apply_version()).await;
-            self.is_supported = matches!(version, Ok(Ok(DISK_SITE_VERSION..)));
-        }
     }
 
     /// Whether a registration would record a new site.
     pub(super) const fn need_registration(&self) -> bool {
-        self.has_news && self.is_supported
+        self.has_news
     }
 
     /// Returns the site for a registration; `None` leaves the recorded one in place.
     pub(super) fn of(&self, disk: DiskId) -> Option<DiskSite> {
-        let site = self.found.get(&disk).filter(|_| self.is_supported);
-        site?.clone()
+        self.found.get(&disk)?.clone()
     }
 
     /// Notes that a registration has been sent with the results of [`Self::of`].
     pub(super) const fn mark_registered(&mut self) {
-        self.has_news &= !self.is_supported;
+        self.has_news = false;
     }
 }
 

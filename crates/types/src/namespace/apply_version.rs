@@ -75,6 +75,33 @@ use crate::version::NamedVersion;
 /// versions. For example, a stored quota also limits a command of version 2.
 pub const APPLY_VERSION: u32 = 11;
 
+/// Newest apply version of the previous release.
+///
+/// A process that lacks this version is refused as an [`OlderPeer`], and a store serves nothing until the version is
+/// active. So only the rules themselves depend on the versions up to this one.
+pub const PREVIOUS_RELEASE_VERSION: u32 = 11;
+
+/// Process of a release before the previous one, with its role and name.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{0} runs a release that is too old to run beside this one: upgrade one release at a time, or stop the whole \
+     cluster and start all its processes with the new release"
+)]
+pub struct OlderPeer(String);
+
+impl OlderPeer {
+    /// Checks the newest apply version that a process reports to support.
+    ///
+    /// # Errors
+    /// When the version is below [`PREVIOUS_RELEASE_VERSION`].
+    pub fn check(role: &str, name: &str, supported: u32) -> Result<(), Self> {
+        if supported < PREVIOUS_RELEASE_VERSION {
+            return Err(Self(format!("the {role} process {name}")));
+        }
+        Ok(())
+    }
+}
+
 /// Apply version that introduced the maintenance state. Once it is active, every process supports repair.
 pub const MAINTENANCE_VERSION: u32 = 5;
 
@@ -127,13 +154,6 @@ pub const MFA_DELETE_VERSION: u32 = 9;
 /// Apply version from which data groups can be added, and new buckets go to the least loaded one.
 pub const DATA_GROUPS_VERSION: u32 = 9;
 
-/// Apply version from which gateways read the identity records of retired ids.
-pub const RETIRED_ID_VERSION: u32 = 9;
-
-/// Apply version from which gateways obey the terms of access keys and disabled groups, and keep the original
-/// texts of translated policies.
-pub const KEY_TERMS_VERSION: u32 = 9;
-
 /// Apply version that introduced imports, with the version ids and access keys of other servers.
 pub const IMPORT_VERSION: u32 = 9;
 
@@ -155,29 +175,11 @@ pub const IMPORT_LOCK_VERSION: u32 = 10;
 /// Apply version from which an imported version records how its bytes were verified.
 pub const IMPORT_PROOF_VERSION: u32 = 10;
 
-/// Apply version from which all processes keep freed blobs for the lease of a backup.
-pub const BLOB_LEASE_VERSION: u32 = 10;
-
 /// Apply version from which the registration of a disk has its directory and devices.
 pub const DISK_SITE_VERSION: u32 = 10;
 
-/// Apply version from which all processes take the anonymous owner of an object for the bucket's owner.
-pub const ANONYMOUS_OWNER_VERSION: u32 = 10;
-
-/// Apply version from which all gateways read a bucket policy that grants actions which only MinIO has there.
-pub const MINIO_ACTIONS_VERSION: u32 = 10;
-
-/// Apply version from which all processes accept TLS with the cluster's certificates on their console ports.
-pub const CONSOLE_TLS_VERSION: u32 = 11;
-
 /// Apply version from which a version can have an id that was announced before its commit.
 pub const ANNOUNCED_ID_VERSION: u32 = 11;
-
-/// Apply version from which all processes follow the settings that the store keeps.
-pub const SETTINGS_VERSION: u32 = 11;
-
-/// Apply version from which all metadata nodes list archived versions, and compare them with the cold tiers.
-pub const TIER_CHECK_VERSION: u32 = 11;
 
 /// Apply version from which shared parts count like slices toward the whole of a held source.
 pub const MIXED_COPY_VERSION: u32 = 11;

@@ -34,7 +34,7 @@ fn response(number: u64, state: Option<(u128, u64)>) -> MemberResponse {
     let identity = state.map(|(cluster, restored_ms)| Identity {
         node: NodeId::new(number),
         name: member.name.clone(),
-        apply_version: 1,
+        apply_version: cairn_types::namespace::APPLY_VERSION,
         cluster: Some(ClusterIdentity {
             id: ClusterId::new(cluster),
             data_groups: 1,

@@ -2,7 +2,7 @@
 
 use cairn_admin_api::status::{Finding, FindingKind, FormatStatus};
 use cairn_cluster_client::reports::{ProcessList, Role};
-use cairn_types::namespace::APPLY_VERSION;
+use cairn_types::namespace::{APPLY_VERSION, PREVIOUS_RELEASE_VERSION};
 
 /// Returns the state of the metadata format, of which `active` is in use.
 pub(crate) fn status(active: u32, list: Option<&ProcessList>) -> FormatStatus {
@@ -35,7 +35,7 @@ fn older_metadata_nodes(active: u32, list: &ProcessList) -> Vec<String> {
         .collect()
 }
 
-/// Warns if the next format is held back.
+/// Returns a finding if the next format is held back. That is an outage if the active one is too old to serve with.
 pub(crate) fn check(format: &FormatStatus) -> Option<Finding> {
     if format.waiting_for.is_empty() {
         return None;
@@ -43,7 +43,12 @@ pub(crate) fn check(format: &FormatStatus) -> Option<Finding> {
     let next = format.active + 1;
     let reasons = format.waiting_for.join("; ");
     let message = format!("metadata format {next} is not active yet: {reasons}");
-    Some(FindingKind::UpgradeWaiting.about_store(message))
+    let kind = if format.active < PREVIOUS_RELEASE_VERSION {
+        FindingKind::FormatTooOld
+    } else {
+        FindingKind::UpgradeWaiting
+    };
+    Some(kind.about_store(message))
 }
 
 #[cfg(test)]
