@@ -18,10 +18,9 @@ pub mod grants;
 pub mod quotas;
 pub mod users;
 
-use cairn_admin_api::{ChangeError, upgrade};
+use cairn_admin_api::ChangeError;
 use cairn_identity::managed;
 use cairn_policy::CanonicalId;
-use futures::future::BoxFuture;
 
 use buckets::BucketAdmin;
 use grants::Grants;
@@ -49,13 +48,5 @@ impl AccessAdmin {
         let entry = id.and_then(|id| directory.accounts().account(&id));
         let name = entry.and_then(|entry| managed::manager_of_owner(&entry.account));
         Ok(name.map(str::to_owned))
-    }
-
-    /// Fails unless this metadata format or a newer one is active.
-    ///
-    /// # Errors
-    /// `Refused` during an upgrade, or `Unavailable`.
-    pub fn require_format(&self, format: u32) -> BoxFuture<'_, Result<(), ChangeError>> {
-        upgrade::require_format(self.buckets.client().meta(), format)
     }
 }

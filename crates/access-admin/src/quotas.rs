@@ -6,7 +6,6 @@ use cairn_admin_api::ChangeError;
 use cairn_cluster_client::{Buckets, QueryError, Quotas};
 use cairn_types::account::CanonicalId;
 use cairn_types::id::Epoch;
-use cairn_types::namespace::IDENTITY_VERSION;
 use cairn_types::settings::Quota;
 use futures::future::BoxFuture;
 
@@ -35,8 +34,6 @@ impl AccessAdmin {
         owner: &CanonicalId,
         edit: impl Fn(Quota) -> Quota,
     ) -> Result<(Quota, bool), ChangeError> {
-        let format = edit(Quota::default()).min_format();
-        self.require_format(format.max(IDENTITY_VERSION)).await?;
         let (quota, is_changed) = self.quotas().edit(owner, edit).await?;
         if is_changed {
             let Quota {
@@ -63,15 +60,12 @@ impl AccessAdmin {
     }
 }
 
-/// Returns the quotas of all owners. There are none before their metadata format is active.
+/// Returns the quotas of all owners.
 ///
 /// # Errors
 /// When the root group is unreachable.
 pub fn all(buckets: &Buckets) -> BoxFuture<'_, Result<BTreeMap<CanonicalId, Quota>, QueryError>> {
     Box::pin(async move {
-        if buckets.meta().apply_version().await? < IDENTITY_VERSION {
-            return Ok(BTreeMap::new());
-        }
         let all = Quotas::new(buckets.clone())
             .fetch_all(Epoch::new(0))
             .await?;

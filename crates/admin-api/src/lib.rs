@@ -10,7 +10,6 @@
 //! - `error_code` defines the codes by which a client distinguishes errors.
 //! - `error` defines [`ChangeError`], the error of every command.
 //! - `bodies` parses the body of a request, and writes those of results and errors.
-//! - `upgrade` refuses a command until its metadata format is active.
 //! - `units` prints sizes, times and counts for people.
 //! - `printable` makes the text of users safe for terminals and shells.
 //! - `json` has the JSON forms of ids and words.
@@ -36,7 +35,6 @@ mod renamed_fields;
 pub mod status;
 pub mod steps;
 pub mod units;
-pub mod upgrade;
 
 pub use error::ChangeError;
 pub use error_code::ErrorCode;

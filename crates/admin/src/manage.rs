@@ -11,16 +11,14 @@ mod removal_claim;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::ServerStatus;
-use cairn_admin_api::{ChangeError, upgrade};
 use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCache};
 use cairn_status::inspect::metadata::query::{all_groups, query_meta_nodes};
 use cairn_status::inspect::metadata::report::GroupView;
 use cairn_types::id::GroupId;
-use cairn_types::namespace::{
-    Control, MAINTENANCE_VERSION, MaintenanceMutation, Refusal, RootMutation,
-};
+use cairn_types::namespace::{Control, MaintenanceMutation, Refusal, RootMutation};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -85,19 +83,8 @@ impl ClusterManager {
         }
     }
 
-    /// Fails unless the metadata format for repair and membership is active.
-    pub(crate) async fn require_maintenance(&self) -> Result<(), ChangeError> {
-        self.require_format(MAINTENANCE_VERSION).await
-    }
-
-    /// Fails unless this metadata format or a newer one is active.
-    pub(crate) async fn require_format(&self, format: u32) -> Result<(), ChangeError> {
-        upgrade::require_format(&self.meta, format).await
-    }
-
-    /// Applies a change of disk states, moves or controls. Fails if the metadata format is too old for it.
+    /// Applies a change of disk states, moves or controls.
     pub(crate) async fn maintain(&self, mutation: MaintenanceMutation) -> Result<(), ChangeError> {
-        self.require_maintenance().await?;
         self.change(RootMutation::Maintenance(mutation)).await
     }
 

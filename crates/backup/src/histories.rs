@@ -16,41 +16,26 @@ mod quiet_writes;
 mod shared_places;
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_census::history::{Cause, History};
 use cairn_cluster_client::{MetaClient, TopologyCache, WorkRecords};
-use cairn_types::namespace::{Control, MaintenanceMutation, QUIET_VERSION};
+use cairn_types::namespace::{Control, MaintenanceMutation};
 use futures::future::BoxFuture;
 
 pub use quiet_writes::QuietWrites;
 pub use shared_places::{PlaceSettings, SharedPlaces};
 
-/// Longest wait for the metadata format with quiet stores, which a single server activates at its start.
-const FORMAT_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Pause between two queries of the metadata format.
-const FORMAT_INTERVAL: Duration = Duration::from_millis(20);
-
 /// Begins a new history, and makes the store quiet. A repeated call begins yet another one, which is harmless.
 ///
 /// # Errors
-/// When the metadata does not reply, or does not activate the format with quiet stores in time.
+/// When the metadata does not reply.
 pub fn begin<'a>(
     meta: &'a MetaClient,
     topology: &'a TopologyCache,
     cause: Cause,
 ) -> BoxFuture<'a, Result<()>> {
     Box::pin(async move {
-        let activation = async {
-            while meta.apply_version().await? < QUIET_VERSION {
-                tokio::time::sleep(FORMAT_INTERVAL).await;
-            }
-            anyhow::Ok(())
-        };
-        let activated = tokio::time::timeout(FORMAT_TIMEOUT, activation).await;
-        activated.with_context(|| format!("wait for metadata format {QUIET_VERSION}"))??;
         // Quiet comes first, so that an interruption leaves no new history that acts as the real one.
         let quiet = MaintenanceMutation::SetControl(Control::Quiet(true));
         meta.maintain(quiet).await.context("make the store quiet")?;

@@ -95,7 +95,7 @@ impl Comparison {
 }
 
 impl Surveyor {
-    /// Compares the digests of the data groups in `layout` with those of the members. Needs `DIGEST_VERSION`.
+    /// Compares the digests of the data groups in `layout` with those of the members.
     /// `known_strays` are those of an earlier comparison or scan. Unless `needs_all_strays`, the result may lack
     /// strays that a member has from an earlier place in the group.
     ///

@@ -9,7 +9,7 @@ use cairn_erasure::placement::PlacementError;
 use cairn_types::cluster::{Profile, is_node_name};
 use cairn_types::id::PoolId;
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::namespace::{LIFECYCLE_VERSION, Refusal, RootMutation};
+use cairn_types::namespace::{Refusal, RootMutation};
 use cairn_types::storage_class::{ClassTarget, StorageClass, disk_class_name};
 use futures::TryStreamExt;
 use futures::future::try_join_all;
@@ -73,7 +73,7 @@ pub async fn map_to_pool(
     if !disk_class.is_empty() {
         check_name(disk_class)?;
     }
-    check_mappable(meta, class).await?;
+    check_mappable(class)?;
     let failed = |error| planning_failure(error, disk_class);
     for _ in 0..pools::ATTEMPTS {
         let layout = topology.refresh().await?;
@@ -153,19 +153,15 @@ async fn set_target(
     class: StorageClass,
     target: Option<ClassTarget>,
 ) -> Result<(), MappingError> {
-    check_mappable(meta, class).await?;
+    check_mappable(class)?;
     let mapping = RootMutation::MapStorageClass { class, target };
     meta.mutate_root(mapping).await?;
     Ok(())
 }
 
-async fn check_mappable(meta: &MetaClient, class: StorageClass) -> Result<(), MappingError> {
+fn check_mappable(class: StorageClass) -> Result<(), MappingError> {
     if class == StorageClass::Standard {
         return Err(InvalidMapping::Standard.into());
-    }
-    // A leader of an older release could not even decode the mutations.
-    if meta.apply_version().await? < LIFECYCLE_VERSION {
-        return Err(MutateError::Refused(Refusal::UpgradeIncomplete).into());
     }
     Ok(())
 }

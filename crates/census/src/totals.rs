@@ -16,7 +16,7 @@ pub struct GroupTotals {
 }
 
 impl GroupTotals {
-    /// Returns the counts of a data group that has lost no shard. Needs `DIGEST_VERSION`.
+    /// Returns the counts of a data group that has lost no shard.
     /// Cost: one query, and one per 1,000 of the group's buckets if the group has changed.
     ///
     /// # Errors

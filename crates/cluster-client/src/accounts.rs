@@ -9,7 +9,7 @@ use cairn_types::account::{
 };
 use cairn_types::id::{Epoch, GroupId};
 use cairn_types::namespace::identity::{AccountChanges, IdentityTransaction, IdentityVersion};
-use cairn_types::namespace::{AccountMutation, RootMutation, RootQuery, RootReply, RootView};
+use cairn_types::namespace::{RootMutation, RootQuery, RootReply, RootView};
 use futures::future::BoxFuture;
 
 use crate::meta::{MetaClient, MutateError, QueryError};
@@ -118,19 +118,10 @@ impl Accounts {
         })
     }
 
-    /// Changes an account or access key.
-    ///
-    /// # Errors
-    /// `Refused` with `Refusal::Account`; see also `MetaClient::mutate`.
-    pub async fn change(&self, change: AccountMutation) -> Result<(), MutateError> {
-        let change = RootMutation::Account(change);
-        self.meta.mutate_root(change).await.map(drop)
-    }
-
     /// Applies a transaction, and returns the version after it. Gateways may lack the change until a `barrier`.
     ///
     /// # Errors
-    /// `Refused` with `PreconditionFailed`, `Account` or `UpgradeIncomplete`; see also `MetaClient::mutate`.
+    /// `Refused` with `PreconditionFailed` or `Account`; see also `MetaClient::mutate`.
     pub async fn commit(
         &self,
         transaction: IdentityTransaction,
@@ -146,7 +137,6 @@ impl Accounts {
     /// That takes a few round trips, or up to 2.1 s if a gateway or the root group does not respond, or the
     /// group has a new leader.
     ///
-    /// While processes of a release without this barrier run, gateways may still lag by two seconds.
     pub fn barrier(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.meta.identity_barrier().await;

@@ -4,9 +4,7 @@
 use cairn_types::digest::BlobDigest;
 use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::data::{BlobEntry, FreedBlob, GroupStatus, Sharers, SharingMutation};
-use cairn_types::namespace::{
-    DataMutation, DataQuery, DataReply, DataView, SHARING_VERSION, WorkRecord,
-};
+use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView, WorkRecord};
 use cairn_types::object::Extent;
 use cairn_types::time::Timestamp;
 
@@ -148,7 +146,7 @@ impl Blobs {
     /// the rows must be read instead.
     ///
     /// # Errors
-    /// When no node replies, or the leader runs a release without this query.
+    /// When no node replies.
     pub async fn digest(&self, recent_from: BlobId) -> Result<Option<BlobDigest>, QueryError> {
         let group = recent_from.group();
         let query = DataQuery::BlobDigest { recent_from };
@@ -163,7 +161,7 @@ impl Blobs {
     /// and the start of the next page.
     ///
     /// # Errors
-    /// When no node replies, or the leader runs a release without this query.
+    /// When no node replies.
     pub async fn count(
         &self,
         group: GroupId,
@@ -181,7 +179,7 @@ impl Blobs {
     /// although another one follows.
     ///
     /// # Errors
-    /// When no node replies, or the leader runs a release without this query.
+    /// When no node replies.
     pub async fn page(
         &self,
         group: GroupId,
@@ -196,7 +194,7 @@ impl Blobs {
     /// must belong to `group`.
     ///
     /// # Errors
-    /// When no node replies, or the leader runs a release without this query.
+    /// When no node replies.
     pub async fn entries(
         &self,
         group: GroupId,
@@ -227,7 +225,7 @@ impl Blobs {
     /// are not marked as repaired. Only an empty page marks the end.
     ///
     /// # Errors
-    /// When no node replies, or the leader runs a release without this query.
+    /// When no node replies.
     pub async fn degraded(
         &self,
         group: GroupId,
@@ -263,11 +261,7 @@ impl Blobs {
         new: Vec<Extent>,
         sharers: Sharers,
     ) -> Result<(), MutateError> {
-        let mutation = if self.meta.has_format(SHARING_VERSION).await? {
-            DataMutation::Sharing(SharingMutation::Replace { old, new, sharers })
-        } else {
-            DataMutation::ReplaceBlob { old, new }
-        };
+        let mutation = DataMutation::Sharing(SharingMutation::Replace { old, new, sharers });
         self.meta.mutate_data(old.group(), mutation).await.map(drop)
     }
 

@@ -259,12 +259,12 @@ impl<S: IdentitySnapshot> IdentityFollower<S> {
             .load(Ordering::SeqCst)
             .then(|| self.now());
         let registered = match leased_at {
-            Some(_) => shared.meta.renew_lease(lease_id, copy.version).await?,
+            Some(_) => Some(shared.meta.renew_lease(lease_id, copy.version).await?),
             None => None,
         };
         let reported = registered.as_ref().map(|lease| lease.version);
         if reported != Some(copy.version) {
-            copy = copy.updated(&shared.meta, &shared.empty, reported).await?;
+            copy = copy.updated(&shared.meta, &shared.empty).await?;
         }
         shared.published.store(Arc::new(Publication {
             copy,

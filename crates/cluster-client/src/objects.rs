@@ -12,7 +12,7 @@ use cairn_types::namespace::data::{
 use cairn_types::namespace::feed::ChangeOrigin;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{
-    DataMutation, DataQuery, DataReply, DataView, Refusal, SHARING_VERSION, SettingsGuard,
+    DataMutation, DataQuery, DataReply, DataView, Refusal, SettingsGuard,
 };
 use cairn_types::object::{Content, NewObject, ObjectVersion};
 use cairn_types::version::NamedVersion;
@@ -99,7 +99,7 @@ impl Objects {
     /// Commits a copy by reference: see [`SharingMutation::Copy`].
     ///
     /// # Errors
-    /// See `MutateError`. After `NotShareable` or `UpgradeIncomplete`, the bytes can still be copied.
+    /// See `MutateError`. After `NotShareable`, the bytes can still be copied.
     pub async fn copy(
         &self,
         bucket: &BucketEntry,
@@ -262,8 +262,6 @@ impl Objects {
         to: &ObjectKey,
         change: SharingMutation,
     ) -> Result<Indexed<Committed>, MutateError> {
-        // A leader of an earlier release cannot decode the mutation.
-        self.buckets.require_format(SHARING_VERSION).await?;
         let group = bucket.group_of(to.as_str());
         if group != bucket.group_of(from.as_str()) {
             return Err(Refusal::NotShareable.into());

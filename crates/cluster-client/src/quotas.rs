@@ -64,7 +64,7 @@ impl Quotas {
     /// all buckets of the owner enforce it. A call that changes nothing still finishes an interrupted change.
     ///
     /// # Errors
-    /// `AccountRefusal::NotFound` and `UpgradeIncomplete` had no effect. After `Unknown`, the quota may be
+    /// `AccountRefusal::NotFound` had no effect. After `Unknown`, the quota may be
     /// stored, but not enforced yet.
     pub async fn edit(
         &self,

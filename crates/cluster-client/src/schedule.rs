@@ -52,7 +52,7 @@ impl Schedule {
     /// page of its history. Only an empty page marks the end.
     ///
     /// # Errors
-    /// When no node replies, or the leader runs a release without a schedule.
+    /// When no node replies.
     pub async fn due(
         &self,
         group: GroupId,
@@ -223,7 +223,7 @@ impl Schedule {
     /// for the first page.
     ///
     /// # Errors
-    /// When no node replies, or the leader runs a release from before `TIER_CHECK_VERSION`.
+    /// When no node replies.
     pub async fn archived_versions(
         &self,
         group: GroupId,

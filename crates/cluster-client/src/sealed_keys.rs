@@ -29,7 +29,7 @@ impl SealedKeys {
     /// `from`. Only an empty page marks the end.
     ///
     /// # Errors
-    /// When no node replies, or the leader runs a release without cluster keys.
+    /// When no node replies.
     pub async fn cluster_keys(
         &self,
         from: &str,
@@ -57,7 +57,7 @@ impl SealedKeys {
     /// for the first page. A page may be empty although another one follows.
     ///
     /// # Errors
-    /// `NoSuchBucket`, no node replies, or the leader runs a release without data keys.
+    /// `NoSuchBucket`, or no node replies.
     pub async fn data_keys(
         &self,
         group: GroupId,

@@ -72,18 +72,6 @@ impl Buckets {
         reads.try_filter_map(future::ok).boxed()
     }
 
-    /// Checks that a metadata format is active. Call this before storing a document that gateways of older
-    /// formats cannot read: the metadata nodes do not look into documents. Format 1 needs no request.
-    ///
-    /// # Errors
-    /// `UpgradeIncomplete` if the format is not active yet.
-    pub async fn require_format(&self, format: u32) -> Result<(), MutateError> {
-        if format > 1 && !self.meta().has_format(format).await? {
-            return Err(Refusal::UpgradeIncomplete.into());
-        }
-        Ok(())
-    }
-
     /// Returns all settings of a bucket.
     ///
     /// # Errors
@@ -128,7 +116,7 @@ impl Buckets {
     /// from the group that was changed last.
     ///
     /// # Errors
-    /// `NoSuchBucket`, `InvalidBucketState`, and for a quota `UpgradeIncomplete`. `Unknown` if some of the
+    /// `NoSuchBucket` or `InvalidBucketState`. `Unknown` if some of the
     /// bucket's groups may have applied the change.
     pub async fn change_settings(
         &self,
@@ -171,7 +159,7 @@ impl Buckets {
                 change: change.clone(),
             };
             let meta = self.guarded_meta();
-            let reply = meta.mutate_data_after_upgrade(group, mutation).await;
+            let reply = meta.mutate_data(group, mutation).await;
             let changed = reply.and_then(|reply| {
                 reply.try_map(|reply| match reply {
                     DataReply::Settings { epoch } => Ok(epoch),

@@ -13,7 +13,7 @@ use cairn_types::namespace::data::{
 use cairn_types::namespace::feed::ChangeOrigin;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{
-    DataMutation, DataQuery, DataReply, DataView, PART_SHARING_VERSION, Refusal, SettingsGuard,
+    DataMutation, DataQuery, DataReply, DataView, Refusal, SettingsGuard,
 };
 use cairn_types::object::{NewPart, NewUpload, PartSpan};
 use cairn_types::time::Timestamp;
@@ -157,13 +157,13 @@ impl Uploads {
     /// Like `put_part` for a copy by reference: see [`SharingMutation::CopyPart`].
     ///
     /// # Errors
-    /// See `MutateError`. After `NotShareable` or `UpgradeIncomplete`, the bytes can still be copied.
+    /// See `MutateError`. After `NotShareable`, the bytes can still be copied.
     pub async fn copy_part(
         &self,
         bucket: &BucketEntry,
         part: &SharedPart,
     ) -> Result<Indexed<Timestamp>, MutateError> {
-        self.check_sharing(bucket, &part.upload, &part.from).await?;
+        Self::check_sharing(bucket, &part.upload, &part.from)?;
         let mutation = DataMutation::Sharing(SharingMutation::CopyPart(Box::new(part.clone())));
         self.commit_part(bucket, &part.upload, mutation).await
     }
@@ -177,7 +177,7 @@ impl Uploads {
         bucket: &BucketEntry,
         hold: &SourceHold,
     ) -> Result<(), MutateError> {
-        self.check_sharing(bucket, &hold.upload, &hold.from).await?;
+        Self::check_sharing(bucket, &hold.upload, &hold.from)?;
         let mutation = DataMutation::Sharing(SharingMutation::HoldSource(Box::new(hold.clone())));
         self.mutate_upload(bucket, &hold.upload, mutation).await?;
         Ok(())
@@ -387,14 +387,11 @@ impl Uploads {
     }
 
     /// Checks that one command can make an upload a sharer of the blobs of the key `from`.
-    async fn check_sharing(
-        &self,
+    fn check_sharing(
         bucket: &BucketEntry,
         upload: &UploadKey,
         from: &ObjectKey,
     ) -> Result<(), MutateError> {
-        // A leader of an earlier release cannot decode the mutation.
-        self.buckets.require_format(PART_SHARING_VERSION).await?;
         if bucket.group_of(upload.key.as_str()) != bucket.group_of(from.as_str()) {
             return Err(Refusal::NotShareable.into());
         }

@@ -31,8 +31,7 @@ impl WorkRecords {
     /// Stores a record if it still has the value `expected`, which is empty for a record that does not exist.
     ///
     /// # Errors
-    /// Refused with `TopologyConflict` if the record has another value. Needs `RECORD_REPLACEMENT_VERSION`; otherwise
-    /// like `put`.
+    /// Refused with `TopologyConflict` if the record has another value. Otherwise like `put`.
     pub async fn replace(
         &self,
         name: &str,
@@ -50,7 +49,7 @@ impl WorkRecords {
     /// Returns the value of a record; `None` if the record does not exist.
     ///
     /// # Errors
-    /// When no node replies, or the leader runs a release without work records.
+    /// When no node replies.
     pub async fn get(&self, name: &str) -> Result<Option<Bytes>, QueryError> {
         let mut records = self.list(name).await?.into_iter();
         let record = records.find(|record| record.name == name);
@@ -60,7 +59,7 @@ impl WorkRecords {
     /// Returns the records whose names start with `prefix`, in the order of their names.
     ///
     /// # Errors
-    /// When no node replies, or the leader runs a release without work records.
+    /// When no node replies.
     pub async fn list(&self, prefix: &str) -> Result<Vec<WorkRecord>, QueryError> {
         let prefix = prefix.to_owned();
         let query = RootQuery::WorkRecords { prefix };

@@ -31,12 +31,6 @@ impl DiskClasses {
             ..self
         }
     }
-
-    /// Whether any class other than the default one is configured.
-    pub fn are_used(&self) -> bool {
-        let mut classes = self.of_directories.values().chain([&self.of_node]);
-        classes.any(|class| !class.is_empty())
-    }
 }
 
 impl Config {
@@ -95,7 +89,6 @@ mod tests {
         let found = classes("hdd", "/a/=ssd, /b = default").unwrap();
         let found = ["/a", "/b", "/c", "/added"].map(|path| found.of(Path::new(path)));
         assert_eq!(found, ["ssd", "", "hdd", "hdd"]);
-        assert!(!classes("default", "").unwrap().are_used());
     }
 
     #[test]

@@ -22,7 +22,6 @@ use crate::budget::{Budget, StripeBudget};
 use crate::get::{HedgeBudget, ReadLatency};
 use crate::placement::Rankings;
 use crate::put::digest::HashQueue;
-use crate::put::narrow::FormatGate;
 use crate::put::stragglers::StragglerLimits;
 use crate::receive::Spool;
 use crate::reduce::{ReduceLimits, Reductions};
@@ -137,7 +136,6 @@ pub(crate) struct SharedEngine {
     pub(crate) spool: Arc<Spool>,
     pub(crate) fallback_creation: crate::fallback::FallbackCreation,
     pub(crate) rankings: Rankings,
-    pub(crate) narrow_format: FormatGate,
     /// Notified when a write fails for a reason that may affect all writes.
     pub(crate) write_failed: tokio::sync::Notify,
     pub(crate) meta: MetaClient,
@@ -191,7 +189,6 @@ impl Engine {
                 spool: Spool::new(config.spool_directory.clone(), spooled),
                 fallback_creation: crate::fallback::FallbackCreation::default(),
                 rankings: Rankings::default(),
-                narrow_format: FormatGate::default(),
                 write_failed: tokio::sync::Notify::new(),
                 meta,
                 abandoned,

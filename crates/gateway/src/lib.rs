@@ -135,7 +135,6 @@ mod website;
 mod write_observer;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use crate::rate_limit::RateLimiter;
@@ -276,8 +275,6 @@ pub struct Gateway {
     /// `None` if a setting turns MinIO's APIs off.
     minio: Option<Arc<cairn_minio::admin::AdminApi>>,
     write_observer: Option<WriteObserver>,
-    /// Highest metadata format that was found to be active.
-    known_format: AtomicU32,
     logs: Arc<RequestLogs>,
     authenticator: Authenticator,
     query_authenticators: QueryAuthenticators,
@@ -352,7 +349,6 @@ impl Gateway {
             long_calls: query_api::LongCalls::new(),
             minio: None,
             write_observer: None,
-            known_format: AtomicU32::new(0),
             authenticator: authenticator(&config, &addressing),
             query_authenticators: QueryAuthenticators::new(&config.region),
             addressing,

@@ -56,7 +56,6 @@ mod upload_part_copy;
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use cairn_engine::{Engine, Target};
@@ -78,7 +77,6 @@ use cairn_types::checksum::ChecksumAlgorithm;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::UploadInfo;
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::namespace::{FEED_VERSION, Refusal};
 use futures::future::{self, BoxFuture};
 use futures::{FutureExt, TryFutureExt};
 use http::request::Parts;
@@ -507,30 +505,6 @@ impl<'a> OperationContext<'a> {
         let now = self.gateway.clock.now();
         let replica = replica::headers(*self).await?;
         RequestedSettings::resolve(self.gateway, input, replica, now).await
-    }
-
-    /// Whether a metadata format is active. Once it is, this needs no query.
-    pub(crate) async fn has_format(&self, format: u32) -> Result<bool, ApiError> {
-        let known = &self.gateway.known_format;
-        if known.load(Ordering::Relaxed) < format {
-            let active = self.engine().buckets().meta().apply_version().await?;
-            known.fetch_max(active, Ordering::Relaxed);
-        }
-        Ok(known.load(Ordering::Relaxed) >= format)
-    }
-
-    /// Whether the metadata format with feeds and replicas is active.
-    pub(crate) async fn has_feeds(&self) -> Result<bool, ApiError> {
-        self.has_format(FEED_VERSION).await
-    }
-
-    /// Rejects the request with `NotImplemented` unless `has_feeds` holds.
-    pub(crate) async fn require_feeds(&self) -> Result<(), ApiError> {
-        if self.has_feeds().await? {
-            Ok(())
-        } else {
-            Err(Refusal::UpgradeIncomplete.into())
-        }
     }
 
     /// Returns the user or session that signed the request.

@@ -44,12 +44,12 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
     assemble(meta, topology, shards, clock, metrics)
 }
 
-/// Creates a gateway with the real catalog in the metadata format `format`, and with one disk in memory that is named
+/// Creates a gateway with the real catalog , and with one disk in memory that is named
 /// after `directory`.
-pub(crate) async fn with_store(clock: &SharedClock, format: u32, directory: &Path) -> Gateway {
+pub(crate) async fn with_store(clock: &SharedClock, directory: &Path) -> Gateway {
     let metrics = Metrics::new();
     let tasks = Tasks::new();
-    let metadata_node = CatalogNode::new(Arc::clone(clock)).with_apply_version(format);
+    let metadata_node = CatalogNode::new(Arc::clone(clock));
     let setup = ClusterSetup {
         // A step of a manual clock must not end the calls in flight.
         request_timeout: Duration::from_hours(24),

@@ -154,7 +154,6 @@ impl TopicCall<'_> {
         arn: &str,
         edit: &(dyn Fn(&mut Transaction<'_>, Option<&Topic>) -> Result + Sync),
     ) -> Result {
-        self.identities.require_topics().await?;
         let action = self.call.action.permission();
         let change = self.identities.change(|transaction| {
             let directory = transaction.directory();

@@ -61,7 +61,7 @@ pub enum IdentityError {
     /// A secret or a token cannot be sealed or opened.
     #[error(transparent)]
     Key(KeyError),
-    /// A metadata request failed. Before metadata format 7, the refusal is `UpgradeIncomplete`.
+    /// A metadata request failed.
     #[error(transparent)]
     Metadata(#[from] MutateError),
 }

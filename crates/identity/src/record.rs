@@ -18,7 +18,7 @@ use crate::DEFAULT_ACCOUNT;
 pub use key_terms::KeyTerms;
 pub use permissions::{Permissions, PolicyHolder, StoredGrant};
 pub use stored::{IamRecord, Kind, Record};
-pub(crate) use stored::{RecordName, decode, min_format};
+pub(crate) use stored::{RecordName, decode};
 
 /// Fields that all users, groups, roles, policies and providers have.
 #[derive(Clone, PartialEq, Eq, Message)]

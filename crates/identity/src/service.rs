@@ -13,7 +13,6 @@ mod topics;
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use cairn_cluster_client::{Identities, IdentityFollower, IdentitySnapshot, MetaClient};
 use cairn_keys::{ClusterKeys, Keys};
@@ -71,8 +70,6 @@ struct SharedService {
     pending_uses: PendingUses,
     /// Held by a change that would otherwise conflict with others of this process.
     change_queue: tokio::sync::Mutex<()>,
-    /// Whether metadata format 7 is known to be active.
-    has_format: AtomicBool,
 }
 
 impl IdentityService {
@@ -102,7 +99,6 @@ impl IdentityService {
             policies: PolicyCache::new(),
             pending_uses: PendingUses::default(),
             change_queue: tokio::sync::Mutex::default(),
-            has_format: AtomicBool::new(false),
         };
         Self {
             shared: Arc::new(shared),

@@ -17,7 +17,7 @@ use cairn_types::time::Timestamp;
 use prost::Message;
 
 use crate::key_pair::SealingKeys;
-use crate::record::{AccountHead, LastUses, RecordName, id, min_format};
+use crate::record::{AccountHead, LastUses, RecordName, id};
 use crate::vacant_name::VacantName;
 use crate::{
     DEFAULT_ACCOUNT, Directory, Entity, IdentityConfig, IdentityError, Limits, Record, UserKind,
@@ -37,8 +37,6 @@ pub struct Transaction<'a> {
     accounts: Vec<AccountMutation>,
     /// Whether the change depends on a head record or on the stored accounts.
     pub(crate) is_serial: bool,
-    /// Metadata format that the written records need, beyond that of all records.
-    pub(crate) min_format: Option<u32>,
     /// Kind of user for which `SealingKeyMissing` was returned. The error itself cannot carry the kind to
     /// `IdentityService::change`, because callers convert it to their own type.
     pub(crate) missing_key: Option<UserKind>,
@@ -65,7 +63,6 @@ impl<'a> Transaction<'a> {
             writes: BTreeMap::new(),
             accounts: Vec::new(),
             is_serial: false,
-            min_format: None,
             missing_key: None,
             taken_name: None,
             freed_name: None,
@@ -237,7 +234,6 @@ impl<'a> Transaction<'a> {
         }) {
             self.rewrite_head(account)?;
         }
-        self.min_format = self.min_format.max(min_format(record));
         self.write(key, record);
         Ok(())
     }

@@ -203,7 +203,7 @@ impl Link {
             .encryption
             .clone()
             .or(was_encrypted.then_some(EncryptionMode::S3));
-        if mode.is_none() && keys.encrypts_by_default().await.map_err(failed)? {
+        if mode.is_none() && keys.encrypts_by_default() {
             mode = Some(EncryptionMode::ClusterDefault);
         }
         Ok(match mode {

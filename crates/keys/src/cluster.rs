@@ -2,7 +2,6 @@
 
 mod cache;
 mod identity;
-mod latch;
 mod provider;
 
 use std::sync::Arc;
@@ -14,13 +13,12 @@ use cairn_crypto::{KeyRing, MasterKey, OpenError, Purpose};
 use cairn_runtime::{Secret, random};
 use cairn_types::encryption::{ClusterKey, KeyVersion};
 use cairn_types::key_names::{DEFAULT_KEY, IDENTITY_KEY, is_key_name};
-use cairn_types::namespace::{ENCRYPTION_VERSION, IDENTITY_VERSION, Refusal};
+use cairn_types::namespace::Refusal;
 use futures::future::BoxFuture;
 
 use crate::KeyError;
 use cache::{KeyCache, LEASE_TIMEOUT};
 pub use identity::IdentityKey;
-use latch::Latch;
 
 /// Maximum number of attempts of a change that conflicts with other changes of the same key.
 const ATTEMPTS: usize = 10;
@@ -46,7 +44,6 @@ pub trait MasterKeys: Send + Sync {
 /// an object unreadable for good.
 pub struct ClusterKeys {
     meta: MetaClient,
-    has_format: Latch,
     stored: SealedKeys,
     cache: KeyCache,
     /// Held while the identity key is read.
@@ -66,7 +63,6 @@ impl ClusterKeys {
         let clock = Arc::clone(meta.clock());
         Self {
             meta,
-            has_format: Latch::default(),
             cache: KeyCache::new(stored.clone(), clock),
             identity_query: tokio::sync::Mutex::default(),
             stored,
@@ -75,16 +71,13 @@ impl ClusterKeys {
         }
     }
 
-    /// Reads all keys, in the order of their names. There are none before metadata format 6.
+    /// Reads all keys, in the order of their names.
     ///
     /// # Errors
     /// The root group does not reply.
     pub async fn list(&self) -> Result<Vec<ClusterKey>, KeyError> {
         let mut keys = Vec::new();
         let mut from = String::new();
-        if !self.has_format().await? {
-            return Ok(keys);
-        }
         loop {
             let page = self.stored.cluster_keys(&from, PAGE).await?;
             let Some(last) = page.last() else {
@@ -108,7 +101,6 @@ impl ClusterKeys {
     }
 
     async fn store_new(&self, name: &str) -> Result<ClusterKey, KeyError> {
-        self.require_format().await?;
         let mut key = ClusterKey {
             name: name.to_owned(),
             revision: 1,
@@ -183,28 +175,12 @@ impl ClusterKeys {
         Ok(count)
     }
 
-    /// Fails with `UpgradeIncomplete` unless the metadata format supports encryption.
-    pub(crate) async fn require_format(&self) -> Result<(), KeyError> {
-        let incomplete = || MutateError::Refused(Refusal::UpgradeIncomplete).into();
-        self.has_format()
-            .await?
-            .then_some(())
-            .ok_or_else(incomplete)
-    }
-
-    /// Whether the metadata format supports encryption.
-    pub(crate) async fn has_format(&self) -> Result<bool, KeyError> {
-        let check = || async { Ok(self.meta.apply_version().await? >= ENCRYPTION_VERSION) };
-        self.has_format.holds(check).await
-    }
-
     /// Applies `edit` to the stored key with compare-and-swap, and returns the result.
     async fn change(
         &self,
         name: &str,
         edit: impl Fn(&mut ClusterKey),
     ) -> Result<ClusterKey, KeyError> {
-        self.require_format().await?;
         for _ in 0..ATTEMPTS {
             let before = self.fetch_or_create(name).await?;
             let mut key = ClusterKey::clone(&before);
@@ -228,13 +204,7 @@ impl ClusterKeys {
     /// not exist yet.
     async fn fetch_or_create(&self, name: &str) -> Result<Arc<ClusterKey>, KeyError> {
         match self.cache.fetch(name).await {
-            Err(KeyError::NotFound(_)) if name == DEFAULT_KEY => {}
-            Err(KeyError::NotFound(_)) if name == IDENTITY_KEY => {
-                // Earlier releases could not seal this key under another master key.
-                if self.meta.apply_version().await? < IDENTITY_VERSION {
-                    return Err(MutateError::Refused(Refusal::UpgradeIncomplete).into());
-                }
-            }
+            Err(KeyError::NotFound(_)) if name == DEFAULT_KEY || name == IDENTITY_KEY => {}
             fetched => return fetched,
         }
         // The new key would lock out each gateway that lacks its master key.

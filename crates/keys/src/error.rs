@@ -49,7 +49,7 @@ pub enum KeyError {
         "the key {IDENTITY_KEY:?} cannot be disabled, because IAM users and sessions depend on it"
     )]
     Reserved,
-    /// A metadata request failed. Before metadata format 6, the refusal is `UpgradeIncomplete`.
+    /// A metadata request failed.
     #[error(transparent)]
     Metadata(#[from] MutateError),
 }

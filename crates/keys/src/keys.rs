@@ -163,13 +163,10 @@ impl Keys {
         &self.cluster
     }
 
-    /// Whether objects are encrypted if neither the request nor the bucket calls for it. That takes the
-    /// setting and metadata format 6. Without a master key that all gateways have, such writes fail.
-    ///
-    /// # Errors
-    /// The format is not known yet, and the root group does not reply.
-    pub async fn encrypts_by_default(&self) -> Result<bool, KeyError> {
-        Ok(self.encrypts_by_default && self.cluster.has_format().await?)
+    /// Whether objects are encrypted if neither the request nor the bucket calls for it.
+    /// Without a master key that all gateways have, such writes fail.
+    pub fn encrypts_by_default(&self) -> bool {
+        self.encrypts_by_default
     }
 
     /// Generates the data key of a new version or upload, and seals it: see [`Self::seal`].
@@ -200,7 +197,6 @@ impl Keys {
         customer: Option<&'a WrappingKey>,
     ) -> BoxFuture<'a, Result<Encryption, KeyError>> {
         Box::pin(async move {
-            self.cluster.require_format().await?;
             if let EncryptionMode::Kms(kms) = &mut mode
                 && kms.key_id.is_empty()
             {

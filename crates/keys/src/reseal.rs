@@ -42,7 +42,6 @@ impl Keys {
             if !is_key_name(name) {
                 return Err(KeyError::NotFound(name.to_owned()));
             }
-            self.cluster_keys().require_format().await?;
             let may_reuse = false;
             self.issue(KeyRequest { name, may_reuse }).await.map(drop)
         })

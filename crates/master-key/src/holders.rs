@@ -6,14 +6,11 @@ use cairn_crypto::KeyId;
 
 use super::secrets::SecretCounts;
 
-/// Metadata format that secrets can be sealed again with.
-const RESEALING_FORMAT: u32 = 4;
-
 /// Maximum number of processes that a note names.
 const NAMED_MAX: usize = 5;
 
 /// Running processes that open or seal secrets: all gateways, and the metadata nodes that have a master key.
-/// A process of a release without reports counts as one without any of the keys.
+/// A process that has not reported yet counts as one without any of the keys.
 #[derive(Debug, Clone)]
 pub struct KeyHolders {
     holders: Vec<Holder>,
@@ -21,8 +18,6 @@ pub struct KeyHolders {
     is_complete: bool,
     /// Whether no secret can still be on its way to the log under a key that no process has first.
     is_settled: bool,
-    /// Active metadata format.
-    format: u32,
     resealer: Resealer,
 }
 
@@ -51,7 +46,6 @@ impl KeyHolders {
             holders: vec![Holder { name, keys }],
             is_complete: true,
             is_settled: true,
-            format: RESEALING_FORMAT,
             resealer: Resealer::ThisProcess,
         }
     }
@@ -83,7 +77,6 @@ impl KeyHolders {
             holders: holders.collect(),
             is_complete: list.is_complete,
             is_settled: list.are_keys_settled,
-            format: list.apply_version,
             resealer,
         }
     }
@@ -103,9 +96,7 @@ impl KeyHolders {
 
     /// Returns the key that this process must seal all stored secrets with; `None` if it must not do so now.
     pub(super) fn resealing_key(&self) -> Option<KeyId> {
-        let may_reseal = self.is_complete
-            && self.format >= RESEALING_FORMAT
-            && self.resealer == Resealer::ThisProcess;
+        let may_reseal = self.is_complete && self.resealer == Resealer::ThisProcess;
         self.agreed_key().filter(|_| may_reseal)
     }
 
@@ -148,8 +139,6 @@ impl KeyHolders {
             "not all processes are known yet".to_owned()
         } else if agreed.is_none() {
             self.describe_dissent(id)
-        } else if self.format < RESEALING_FORMAT {
-            format!("the rotation waits for metadata format {RESEALING_FORMAT}")
         } else if secrets > 0 && self.resealer == Resealer::Nobody {
             "the rotation waits for a gateway to run".to_owned()
         } else if secrets > 0 {
@@ -227,7 +216,7 @@ mod tests {
             is_from_leader: true,
             is_complete: true,
             are_keys_settled: true,
-            apply_version: RESEALING_FORMAT,
+            apply_version: cairn_types::namespace::APPLY_VERSION,
             waiting_for: Vec::new(),
         }
     }
@@ -289,10 +278,9 @@ mod tests {
         assert_eq!(state(&agreed(), &under(NEW), true), MasterKeyState::Unused);
         assert_eq!(state(&agreed(), &under(NEW), false), MasterKeyState::Needed);
         assert_eq!(state(&agreed(), &under(OLD), true), MasterKeyState::Needed);
-        let changes: [fn(&mut ProcessList); 4] = [
+        let changes: [fn(&mut ProcessList); 3] = [
             |list| list.is_complete = false,
             |list| list.are_keys_settled = false,
-            |list| list.apply_version = 3,
             |list| *list = with(Role::Meta, Some(&[OLD, NEW])),
         ];
         for change in changes {

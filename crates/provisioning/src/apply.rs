@@ -16,10 +16,9 @@ mod user;
 use std::collections::HashSet;
 
 use cairn_access_admin::AccessAdmin;
-use cairn_access_admin::users::{Subject, UserChangeResult, UserSpec};
+use cairn_access_admin::users::{Subject, UserChangeResult};
 use cairn_admin_api::ChangeError;
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::namespace::{IDENTITY_VERSION, KEY_TERMS_VERSION};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
@@ -91,17 +90,10 @@ pub(crate) fn check<'a>(
                 }
                 Declaration::AbsentUser(id) => users.remove(Subject::User, id, &remaining),
                 Declaration::AbsentAccount(id) => users.remove(Subject::Account, id, &remaining),
-                Declaration::User(spec) => {
-                    check_owner(admin, &mut users, Subject::User, spec).await
-                }
-                Declaration::Account(spec) => {
-                    check_owner(admin, &mut users, Subject::Account, spec).await
-                }
+                Declaration::User(spec) => users.provision(Subject::User, spec),
+                Declaration::Account(spec) => users.provision(Subject::Account, spec),
                 Declaration::AbsentKey(key, user) => users.remove_key(key, user.as_deref()),
-                Declaration::Key(new) => {
-                    admin.require_format(KEY_TERMS_VERSION).await?;
-                    users.provision_key(new)
-                }
+                Declaration::Key(new) => users.provision_key(new),
                 Declaration::Bucket(spec) => {
                     bucket::check(&admin.buckets, spec, users.principals()).await
                 }
@@ -159,18 +151,6 @@ pub(crate) fn apply<'a>(
         done.log();
         Ok(done)
     })
-}
-
-async fn check_owner(
-    admin: &AccessAdmin,
-    users: &mut UserForecast<'_>,
-    subject: Subject,
-    spec: &UserSpec,
-) -> Result<(), ProvisionError> {
-    if subject == Subject::Account || spec.quota.is_some() {
-        admin.require_format(IDENTITY_VERSION).await?;
-    }
-    users.provision(subject, spec)
 }
 
 /// Returns the buckets that could prevent the deletion of a user: all that the entries do not delete.

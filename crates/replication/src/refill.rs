@@ -20,9 +20,6 @@ const RESULT: &str = "x-cairn-data-check";
 /// Header of `GetBucketVersioning` by which a sender recognizes a cluster that serves these requests.
 const ANNOUNCEMENT: &str = "x-cairn-refills";
 
-/// Metadata format from which every gateway serves these requests.
-pub const REFILL_VERSION: u32 = 10;
-
 /// Request about the data of an existing copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RefillRequest {
@@ -75,7 +72,7 @@ impl RefillRequest {
     }
 }
 
-/// Marks a response of `GetBucketVersioning` as that of a cluster with [`REFILL_VERSION`].
+/// Marks a response of `GetBucketVersioning` as that of a cluster that serves these requests.
 pub fn announce(headers: &mut HeaderMap) {
     headers.insert(ANNOUNCEMENT, HeaderValue::from_static("accepted"));
 }

@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
-use cairn_admin_api::upgrade::require_format;
 use cairn_config::store_wide::{self, Area, Values, is_within, section_of};
 use cairn_config::{Config, ConfigError};
-use cairn_types::namespace::SETTINGS_VERSION;
 use futures::future::{BoxFuture, try_join_all};
 use serde::{Deserialize, Serialize};
 
@@ -147,7 +145,6 @@ impl Keeper {
         change: &'a Change,
     ) -> BoxFuture<'a, Result<ChangeOutcome, ChangeError>> {
         Box::pin(async move {
-            require_format(&self.storage.meta, SETTINGS_VERSION).await?;
             let progress = &mut *self.progress.lock().await;
             self.synchronize(progress).await?;
             let nodes = self.survey().await;

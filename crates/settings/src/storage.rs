@@ -29,9 +29,6 @@ pub(crate) struct RecordStorage {
 impl RecordStorage {
     /// Returns the record without opening its secrets. It is empty if none was written yet.
     pub(crate) async fn read_sealed(&self) -> Result<Record, ChangeError> {
-        if !self.meta.has_maintenance().await? {
-            return Ok(Record::default());
-        }
         parse(&self.records().get(RECORD).await?.unwrap_or_default())
     }
 

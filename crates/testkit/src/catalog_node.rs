@@ -28,7 +28,6 @@ const START: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 pub struct CatalogNode {
     groups: Arc<Mutex<HashMap<GroupId, Group>>>,
     clock: SharedClock,
-    apply_version: u32,
 }
 
 #[derive(Default)]
@@ -49,16 +48,6 @@ impl CatalogNode {
         Self {
             groups: Arc::default(),
             clock,
-            apply_version: APPLY_VERSION,
-        }
-    }
-
-    /// Returns this node with the apply version of its commands, and so of the cluster that it creates.
-    #[must_use]
-    pub fn with_apply_version(self, apply_version: u32) -> Self {
-        Self {
-            apply_version,
-            ..self
         }
     }
 
@@ -68,7 +57,7 @@ impl CatalogNode {
     /// If the catalog cannot read a row that it has written.
     pub fn apply(&self, group: GroupId, request: MutationRequest) -> NodeReply<Reply> {
         let command = Command {
-            apply_version: self.apply_version,
+            apply_version: APPLY_VERSION,
             request,
             proposed: self.clock.now(),
             uptime: None,

@@ -10,7 +10,6 @@ use crate::acl::Acl;
 use crate::id::Epoch;
 use crate::lock::{BucketLock, ObjectLock};
 use crate::namespace::feed::{FeedLimits, Subscription};
-use crate::namespace::{BYTE_RATE_VERSION, IDENTITY_VERSION};
 use crate::replication::{ReplicationState, VersionOrigin};
 use crate::tag::Tags;
 use crate::version::Versioning;
@@ -242,18 +241,6 @@ impl Quota {
     /// Whether there is a limit on requests or bytes per second.
     pub const fn limits_rate(self) -> bool {
         self.requests_per_second.is_some() || self.bytes_per_second.is_some()
-    }
-
-    /// Returns the metadata format that the rates need; 1 without rates. Older metadata nodes would drop them
-    /// without an error.
-    pub const fn min_format(self) -> u32 {
-        if self.bytes_per_second.is_some() {
-            BYTE_RATE_VERSION
-        } else if self.requests_per_second.is_some() {
-            IDENTITY_VERSION
-        } else {
-            1
-        }
     }
 }
 

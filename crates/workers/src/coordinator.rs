@@ -16,8 +16,8 @@ use cairn_cluster_client::{
 use cairn_runtime::{Metrics, SharedClock, polling};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::GroupId;
+use cairn_types::namespace::MaintenanceMutation;
 use cairn_types::namespace::maintenance::MAX_BATCH_LEN;
-use cairn_types::namespace::{LARGE_TOPOLOGY_VERSION, MaintenanceMutation};
 use futures::future::BoxFuture;
 
 use crate::collect::Collector;
@@ -29,9 +29,6 @@ use crate::{IsResponsible, moves, repair};
 
 /// Interval at which the process checks whether it leads the root group.
 const LEADERSHIP_INTERVAL: Duration = Duration::from_millis(250);
-
-/// Interval at which a leader checks whether all processes support repair, until they do.
-const ACTIVATION_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Records the health of disks, restores lost shards, and moves members of placement groups.
 pub struct Coordinator {
@@ -102,16 +99,10 @@ impl Coordinator {
         })
     }
 
-    /// Waits until this process is responsible and all processes support repair.
+    /// Waits until this process is responsible.
     async fn await_turn(&self, absences: &Absences) {
-        loop {
-            if !self.check_leadership(absences) {
-                polling::beat(LEADERSHIP_INTERVAL).await;
-            } else if self.meta.has_maintenance().await.unwrap_or(false) {
-                return;
-            } else {
-                tokio::time::sleep(ACTIVATION_INTERVAL).await;
-            }
+        while !self.check_leadership(absences) {
+            polling::beat(LEADERSHIP_INTERVAL).await;
         }
     }
 
@@ -201,15 +192,14 @@ impl Term<'_> {
         }
     }
 
-    /// Applies independent mutations in as few commits as the cluster supports, and refreshes the topology.
+    /// Applies independent mutations in few commits, and refreshes the topology.
     /// Calls `on_commit` for each one that is applied. A refused mutation does not hold up the others.
     pub(crate) async fn change_all(
         &self,
         mutations: &[MaintenanceMutation],
         on_commit: &(dyn Fn(&MaintenanceMutation) + Sync),
     ) -> Result<(), StepError> {
-        let has_batches =
-            mutations.len() > 1 && self.meta.apply_version().await? >= LARGE_TOPOLOGY_VERSION;
+        let has_batches = mutations.len() > 1;
         let is_refusal =
             |error: &StepError| matches!(error, StepError::Change(MutateError::Refused(_)));
         let mut result = Ok(());

@@ -18,8 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_cluster_client::{Blobs, MetaClient, MutateError, QueryError, WorkRecords};
 use cairn_runtime::{Mutex, SharedClock, random};
-use cairn_types::namespace::BLOB_LEASE_VERSION;
-use futures::future::{BoxFuture, join_all};
+use futures::future::BoxFuture;
 
 /// Pause between renewals, short enough for several to fail within `RENEWAL_TIMEOUT`.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
@@ -36,12 +35,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Failure to hold the lease.
 #[derive(Debug, thiserror::Error)]
 pub enum LeaseError {
-    /// A metadata node would ignore the lease.
-    #[error("a metadata node runs an earlier release: finish the upgrade")]
-    EarlierRelease,
-    /// The root group did not reply.
-    #[error("look up the format of the metadata")]
-    Format(#[from] QueryError),
     /// The root group did not confirm the lease.
     #[error("take the lease that keeps the data of deleted objects")]
     Take(#[from] MutateError),
@@ -87,9 +80,6 @@ impl BlobLease {
 
     fn take(meta: &MetaClient) -> BoxFuture<'_, Result<Self, LeaseError>> {
         Box::pin(async move {
-            if has_earlier_release(meta).await? {
-                return Err(LeaseError::EarlierRelease);
-            }
             let mut lease = Self {
                 records: WorkRecords::new(meta.clone()),
                 clock: Arc::clone(meta.clock()),
@@ -159,23 +149,6 @@ impl BlobLease {
         self.valid_until = started + RENEWAL_TIMEOUT;
         Ok(())
     }
-}
-
-/// Returns whether a metadata node is known to run a release whose workers ignore leases.
-async fn has_earlier_release(meta: &MetaClient) -> Result<bool, QueryError> {
-    if meta.apply_version().await? >= BLOB_LEASE_VERSION {
-        return Ok(false);
-    }
-    let versions = join_all(
-        meta.nodes()
-            .into_iter()
-            .map(|node| meta.supported_version(node)),
-    )
-    .await;
-    Ok(versions
-        .into_iter()
-        .flatten()
-        .any(|version| version < BLOB_LEASE_VERSION))
 }
 
 /// Observer of the leases, for work that removes blobs.

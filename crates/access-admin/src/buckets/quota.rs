@@ -103,7 +103,6 @@ impl BucketAdmin {
                 };
                 let quota = limits.apply(before);
                 if quota != before {
-                    self.client().require_format(quota.min_format()).await?;
                     if !self.store(&current, &[SettingChange::Quota(quota)]).await? {
                         continue;
                     }

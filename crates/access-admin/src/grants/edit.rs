@@ -4,13 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cairn_admin_api::ChangeError;
-use cairn_cluster_client::MutateError;
 use cairn_identity::{
     DEFAULT_ACCOUNT, Directory, EndedGrants, IdentityError, KeyPair, Kind, Permissions,
-    StoredGrant, Transaction, User, managed,
+    Transaction, User, managed,
 };
 use cairn_policy::Resource;
-use cairn_types::namespace::Refusal;
 use cairn_types::namespace::root::BucketEntry;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
@@ -132,18 +130,14 @@ impl Grants {
         Box::pin(async move {
             let bucket = self.find_bucket(&location.bucket).await?;
             let bucket = bucket.ok_or_else(|| GrantError::no_bucket(&location.bucket))?;
-            let has_format = match self.buckets.require_format(StoredGrant::FORMAT).await {
-                Err(MutateError::Refused(Refusal::UpgradeIncomplete)) => false,
-                checked => checked.map(|()| true)?,
-            };
             let mut directory = self.identities.latest().await?;
             let is_command_line = creation == Creation::IfMissing && caller.identity().is_none();
             let owner = directory.owner_id(&bucket.owner).map(str::to_owned);
             let gift = Gift {
                 caller,
                 entry: Entry {
-                    bucket_id: has_format.then_some(bucket.bucket),
-                    owner: owner.filter(|_| has_format && is_command_line),
+                    bucket_id: Some(bucket.bucket),
+                    owner: owner.filter(|_| is_command_line),
                     ..Entry::by_name(location.bucket.as_str(), &location.folder, level)
                 },
                 bucket,
@@ -292,7 +286,7 @@ impl Grants {
         let pair = KeyPair::generate();
         let creating = self.identities.change_without_barrier(|transaction| {
             let mut user: User = transaction.create(account, name, "/");
-            held::add(&mut user.permissions, &gift.entry)?;
+            held::add(&mut user.permissions, &gift.entry, gift.bucket.bucket);
             let who = Holder::User(&user).person(transaction.directory());
             match transaction.add_key(user, &pair) {
                 Ok(_) => Ok(Some(who)),
@@ -328,7 +322,8 @@ impl Grants {
         let storing = self.identities.change_without_barrier(|transaction| {
             edit_holder(transaction, holder, &ended, pair.as_ref(), |permissions| {
                 let replaced = held::take(permissions, &gift.scope);
-                held::add(permissions, &gift.entry).map(|()| replaced)
+                held::add(permissions, &gift.entry, gift.bucket.bucket);
+                Ok(replaced)
             })
         });
         let (mut replaced, has_new_key) = storing.await?;

@@ -1,6 +1,5 @@
 //! Grants that are stored with a user or a role: in the record's list, or in an inline policy of an earlier release.
 
-use cairn_admin_api::ChangeError;
 use cairn_identity::{Permissions, StoredGrant};
 use cairn_policy::grants::inline::{GrantsPolicy, POLICY_NAME};
 use cairn_types::id::BucketId;
@@ -8,7 +7,7 @@ use serde_json::Value;
 
 use super::model::Entry;
 use super::released::{self, FORM_POLICY_PREFIX};
-use super::{GrantError, Level, Scope};
+use super::{Level, Scope};
 
 /// Returns all grants of a holder, also those for deleted buckets.
 pub(super) fn entries(permissions: &Permissions) -> Vec<Entry> {
@@ -64,15 +63,8 @@ pub(super) fn take(permissions: &mut Permissions, scope: &Scope) -> Vec<Entry> {
     taken
 }
 
-/// Adds a grant for a location that has none. Without a bucket's id, it goes into the policy that older gateways
-/// read.
-///
-/// # Errors
-/// That policy was edited by hand.
-pub(super) fn add(permissions: &mut Permissions, entry: &Entry) -> Result<(), GrantError> {
-    let Some(id) = entry.bucket_id else {
-        return add_to_policy(permissions, entry);
-    };
+/// Adds a grant for a location that has none.
+pub(super) fn add(permissions: &mut Permissions, entry: &Entry, id: BucketId) {
     permissions.grants.push(StoredGrant {
         bucket: entry.bucket.clone(),
         bucket_id: id.get(),
@@ -84,26 +76,6 @@ pub(super) fn add(permissions: &mut Permissions, entry: &Entry) -> Result<(), Gr
     permissions
         .grants
         .sort_by(|a, b| (&a.bucket, &a.folder).cmp(&(&b.bucket, &b.folder)));
-    Ok(())
-}
-
-fn add_to_policy(permissions: &mut Permissions, entry: &Entry) -> Result<(), GrantError> {
-    let mut inline = permissions.inline();
-    let stored = inline
-        .iter()
-        .find(|(name, _)| name.eq_ignore_ascii_case(POLICY_NAME));
-    let entries = stored.map_or(Some(Vec::new()), |(name, document)| {
-        in_policy(name, document)
-    });
-    let mut entries = entries.ok_or_else(|| {
-        ChangeError::Refused(format!(
-            "the policy {POLICY_NAME} of this person was edited by hand: finish the upgrade of all processes first"
-        ))
-    })?;
-    entries.push(entry.clone());
-    inline.insert(POLICY_NAME.to_owned(), policy_with(&entries));
-    permissions.set_inline(&inline);
-    Ok(())
 }
 
 /// Returns the document of the policy with these grants; empty if there are none.

@@ -194,7 +194,7 @@ impl Grants {
                 return Ok(taken);
             }
             let stored = match policy.text() {
-                Some(text) => Some(self.checked_policy(&read, text).await?),
+                Some(text) => Some(Self::checked_policy(&read, text)?),
                 None => None,
             };
             let guarded = self.buckets.guarded(SettingsGuard {
@@ -217,11 +217,7 @@ impl Grants {
         Err(ChangeError::Unavailable(reason).into())
     }
 
-    async fn checked_policy(
-        &self,
-        read: &BucketWithSettings,
-        text: String,
-    ) -> Result<BucketPolicy, GrantError> {
+    fn checked_policy(read: &BucketWithSettings, text: String) -> Result<BucketPolicy, GrantError> {
         let name = &read.bucket.name;
         let full = || {
             ChangeError::Refused(format!(
@@ -229,8 +225,7 @@ impl Grants {
             ))
         };
         let attachment = Attachment::Bucket { name, is_lax: true };
-        let parsed = Policy::parse(text.as_bytes(), attachment).map_err(|_| full())?;
-        self.buckets.require_format(parsed.min_format()).await?;
+        Policy::parse(text.as_bytes(), attachment).map_err(|_| full())?;
         let old = read.settings.policy.as_ref();
         Ok(BucketPolicy {
             text: Document::new(text.into()).map_err(|_| full())?,

@@ -3,12 +3,10 @@
 //! The grants in a bucket's settings are removed with their holder. The owners and ACLs of objects are too many for
 //! that, and `encryption.key_owners` is in the operator's files, so such an id is retired instead.
 
-use cairn_cluster_client::MutateError;
 use cairn_identity::Directory;
 use cairn_policy::ownership::Ownership;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;
 use cairn_types::account::CanonicalId;
-use cairn_types::namespace::{RETIRED_ID_VERSION, Refusal};
 use cairn_types::settings::DocumentKind;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
@@ -45,15 +43,6 @@ impl Users {
         }
         let has_acls = self.may_have_object_acls().await;
         has_acls.then_some(IN_OBJECTS)
-    }
-
-    /// Whether all gateways can read the record of a retired id.
-    pub(super) async fn can_retire(&self) -> Result<bool, MutateError> {
-        let buckets = self.service.buckets();
-        match buckets.require_format(RETIRED_ID_VERSION).await {
-            Err(MutateError::Refused(Refusal::UpgradeIncomplete)) => Ok(false),
-            required => required.map(|()| true),
-        }
     }
 
     /// Whether ACLs are enabled in any bucket, or that cannot be determined.

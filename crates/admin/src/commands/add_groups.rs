@@ -5,7 +5,7 @@ use std::time::Duration;
 use cairn_admin_api::ChangeError;
 use cairn_status::inspect::metadata::query::query_meta_nodes;
 use cairn_types::id::GroupId;
-use cairn_types::namespace::{DATA_GROUPS_VERSION, MAX_DATA_GROUPS, MaintenanceMutation};
+use cairn_types::namespace::{MAX_DATA_GROUPS, MaintenanceMutation};
 use serde::{Deserialize, Serialize};
 
 use super::{Admin, clock};
@@ -53,7 +53,6 @@ pub(crate) async fn run(admin: &Admin, request: AddGroups) -> Result<AddedGroups
             "a single server has one data group: only a cluster can add groups",
         ));
     }
-    manager.require_format(DATA_GROUPS_VERSION).await?;
     let present = layout
         .topology()
         .data_groups

@@ -105,7 +105,6 @@ pub enum StepEnd {
 /// Counts blobs for a few seconds.
 pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, ChangeError> {
     let manager = &admin.manager;
-    manager.require_maintenance().await?;
     let clock = manager.meta.clock();
     let started = clock.now();
     let time_limit = TimeLimit::start(&**clock, STEP_INTERVAL);
@@ -182,7 +181,7 @@ impl Count<'_> {
 
     /// Adds the versions that the last comparison of the cold tiers has found lost.
     async fn add_archived(&mut self) -> Result<(), ChangeError> {
-        let state = tiers::load(self.admin).await?.unwrap_or_default();
+        let state = tiers::load(self.admin).await?;
         let only = self.bucket.map(|bucket| bucket.bucket.get());
         let is_counted = |bucket: u64| only.is_none_or(|only| only == bucket);
         for tier in state.tiers() {

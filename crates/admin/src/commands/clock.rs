@@ -4,7 +4,6 @@ use cairn_admin_api::ChangeError;
 use cairn_cluster_client::Blobs;
 use cairn_s3::date::parse_iso8601;
 use cairn_status::inspect::metadata::clock::ClockReport;
-use cairn_types::namespace::CLOCK_VERSION;
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 
@@ -40,7 +39,6 @@ pub(crate) async fn confirm(
     let today = parse_iso8601(&format!("{}T00:00:00Z", request.today)).ok_or_else(|| {
         ChangeError::refused("give today's date as YYYY-MM-DD, from a calendar that you trust")
     })?;
-    admin.manager.require_format(CLOCK_VERSION).await?;
     let blobs = Blobs::new(admin.manager.meta.clone());
     for group in &admin.manager.layout().await?.topology().data_groups {
         let confirmed = blobs.confirm_clock(*group, today, request.was_behind);

@@ -6,7 +6,6 @@ use cairn_admin_api::{ChangeError, peer};
 use cairn_cluster_client::meta::HostedKind;
 use cairn_config::store_wide::{self, Area, HIDDEN};
 use cairn_settings::{NodeViews, SettingsView};
-use cairn_types::namespace::SETTINGS_VERSION;
 use serde_json::{Map, Value};
 
 pub use cairn_settings::{Change, ChangeOutcome, PinLocation, SettingRow, SettingsReport, Source};
@@ -108,7 +107,6 @@ pub(crate) async fn change(admin: &Admin, change: Change) -> Result<ChangeOutcom
     let manager = &admin.manager;
     let mut names = change.set.keys().chain(&change.unset);
     if names.any(|name| store_wide::is_within(name, Area::Backup.section())) {
-        manager.require_format(SETTINGS_VERSION).await?;
         super::backup::remember_place(manager).await?;
     }
     let mut outcome: ChangeOutcome = manager.call_hosted(HostedKind::Settings, &change).await?;

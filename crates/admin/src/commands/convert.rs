@@ -71,7 +71,6 @@ pub struct ConvertReport {
 /// Returns the unfinished and the latest finished conversions.
 pub(crate) async fn list(admin: &Admin) -> Result<ConvertReport, ChangeError> {
     let manager = &admin.manager;
-    manager.require_maintenance().await?;
     let all = Conversions::load(&WorkRecords::new(manager.meta.clone())).await?;
     let unfinished = all.unfinished();
     report(manager, [all.journal.finished, unfinished].concat()).await
@@ -83,7 +82,6 @@ pub(crate) async fn run(
     request: ConvertRequest,
 ) -> Result<ConvertReport, ChangeError> {
     let manager = &admin.manager;
-    manager.require_maintenance().await?;
     if let Some(profile) = &request.profile {
         if request.action != ConvertAction::Start || request.bucket.is_some() {
             return Err(ChangeError::refused(

@@ -11,7 +11,6 @@ use cairn_runtime::timer_now;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::xml::lifecycle::{RULE_LIMIT, parse_lifecycle, write_lifecycle};
 use cairn_types::name::BucketName;
-use cairn_types::namespace::LIFECYCLE_VERSION;
 use cairn_types::settings::{BucketSettings, DocumentKind, SettingChange};
 use cairn_types::version::Versioning;
 use serde::{Deserialize, Serialize};
@@ -71,7 +70,6 @@ pub(crate) async fn change(admin: &Admin, request: ExpiryChange) -> Result<Expir
     let BucketFolder { bucket, folder } = BucketFolder::new(&request.bucket, &request.folder)?;
     let days = request.days;
     let buckets = &admin.access.buckets;
-    buckets.client().require_format(LIFECYCLE_VERSION).await?;
     let due = count_due(admin, &bucket, &folder, days).await?;
     for _ in 0..ATTEMPTS {
         let current = buckets.require(&bucket).await?;

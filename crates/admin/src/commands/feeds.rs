@@ -8,7 +8,6 @@ use cairn_admin_api::ChangeError;
 use cairn_admin_api::status::ConsumerStatus;
 use cairn_status::inspect::feeds::all;
 use cairn_types::id::GroupId;
-use cairn_types::namespace::FEED_VERSION;
 use cairn_types::namespace::feed::Consumer;
 use serde::{Deserialize, Serialize};
 
@@ -42,7 +41,6 @@ pub(crate) async fn select(
     admin: &Admin,
     bucket: Option<&str>,
 ) -> Result<Vec<(GroupId, Consumer)>, ChangeError> {
-    admin.manager.require_format(FEED_VERSION).await?;
     let mut consumers = all(admin.access.buckets.client()).await?;
     if let Some(name) = bucket.map(bucket_name).transpose()? {
         consumers.retain(|(_, consumer)| consumer.bucket_name == name);

@@ -139,7 +139,7 @@ async fn fetch<T: Part>(
     request: Request<Bytes>,
 ) -> Result<T, String> {
     let fetching = async {
-        let console = monitor.inspector.console_at(locate(node).await?).await;
+        let console = monitor.inspector.console_at(locate(node).await?);
         let root = &monitor.inspector.keys.root;
         let now = monitor.inspector.meta.clock().now();
         let signer = match node.role {

@@ -8,7 +8,7 @@ use cairn_census::tiers::{TierInventory, mapped_tiers};
 use cairn_cluster_client::{Buckets, QueryError, Schedule, WorkRecords};
 use cairn_status::inspect::feeds;
 use cairn_types::namespace::feed::ConsumerKind;
-use cairn_types::namespace::{Control, QUIET_VERSION, Refusal};
+use cairn_types::namespace::{Control, Refusal};
 use cairn_types::settings::DocumentKind;
 use serde::{Deserialize, Serialize};
 
@@ -97,7 +97,6 @@ pub(crate) async fn promote(
     request: PromoteRequest,
 ) -> Result<Promotion, ChangeError> {
     let manager = &admin.manager;
-    manager.require_format(QUIET_VERSION).await?;
     let layout = manager.layout().await?;
     let now = manager.meta.clock().now();
     let buckets = Buckets::new(manager.meta.clone());
@@ -219,7 +218,6 @@ pub(crate) async fn accept_place(
     admin: &Admin,
     PlaceReference { place, yes }: PlaceReference,
 ) -> Result<AcceptedPlace, ChangeError> {
-    admin.manager.require_format(QUIET_VERSION).await?;
     let records = WorkRecords::new(admin.manager.meta.clone());
     let history = History::load(&records).await?;
     let Some(record) = history.places.get(&place).cloned() else {

@@ -9,7 +9,6 @@ use cairn_import::control::{
 use cairn_import::{ImportError, Phase, Survey};
 use cairn_minio::import::{self, Outcome, Step};
 use cairn_minio::mapping::MappingError;
-use cairn_types::namespace::IMPORT_VERSION;
 
 use super::Admin;
 
@@ -67,7 +66,6 @@ pub(crate) async fn survey(admin: &Admin, request: SurveyRequest) -> Result<Surv
 }
 
 pub(crate) async fn start(admin: &Admin, request: StartRequest) -> Result<Imports, ChangeError> {
-    admin.manager.require_format(IMPORT_VERSION).await?;
     let imports = &admin.outbound()?.imports;
     imports.start(request).await.map_err(change_error)
 }

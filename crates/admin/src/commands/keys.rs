@@ -11,7 +11,6 @@ use cairn_keys::{KeyError, Keys};
 use cairn_runtime::threads;
 use cairn_types::encryption::{ClusterKey, KeyVersion};
 use cairn_types::key_names::{DEFAULT_KEY, IDENTITY_KEY, key_name};
-use cairn_types::namespace::ENCRYPTION_VERSION;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
@@ -99,7 +98,6 @@ pub(crate) async fn list(admin: &Admin) -> Result<Vec<Key>, ChangeError> {
 }
 
 pub(crate) async fn change(admin: &Admin, request: KeyChange) -> Result<Key, ChangeError> {
-    admin.manager.require_format(ENCRYPTION_VERSION).await?;
     let name = match request.name.as_str() {
         IDENTITY_KEY => IDENTITY_KEY,
         typed => key_name(typed).ok_or(KeyError::InvalidName)?,

@@ -58,7 +58,6 @@ pub struct MovedGroup {
 /// Records the choice, and waits up to a minute until the group has these voters and one of them leads it.
 pub(crate) async fn run(admin: &Admin, request: MoveGroup) -> Result<MovedGroup, ChangeError> {
     let manager = &admin.manager;
-    manager.require_maintenance().await?;
     let layout = manager.layout().await?;
     let group = find_group(&layout, request.group)?;
     let metadata = query_meta_nodes(&manager.meta, &layout).await;

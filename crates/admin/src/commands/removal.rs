@@ -67,7 +67,6 @@ pub(crate) async fn remove_disks(
     request: DiskRemoval,
 ) -> Result<Removal, ChangeError> {
     let manager = &admin.manager;
-    manager.require_maintenance().await?;
     let layout = manager.layout().await?;
     let mut disks = Vec::new();
     for text in &request.disks {

@@ -39,7 +39,6 @@ pub(crate) async fn run(
     request: RepairRequest,
 ) -> Result<RepairStatus, ChangeError> {
     let manager = &admin.manager;
-    manager.require_maintenance().await?;
     let share = request.share_percent.map(Control::RepairShare);
     for control in share
         .into_iter()

@@ -8,7 +8,6 @@ use cairn_cluster_client::Buckets;
 use cairn_replication::{ComparePage, CompareRequest, DestinationStatus, ReplicationError};
 use cairn_types::id::GroupId;
 use cairn_types::name::BucketName;
-use cairn_types::namespace::FEED_VERSION;
 use cairn_types::namespace::feed::{Consumer, ConsumerKind};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
@@ -73,7 +72,6 @@ pub(crate) async fn status(
 }
 
 pub(crate) async fn resync(admin: &Admin, request: Resync) -> Result<Vec<String>, ChangeError> {
-    admin.manager.require_format(FEED_VERSION).await?;
     if admin.manager.layout().await?.controls().is_quiet {
         return Err(ChangeError::Refused(
             "this store is quiet, so it replicates nothing: if it is now the real one, run `cairn recover --real` first".to_owned(),
@@ -97,7 +95,6 @@ pub(crate) async fn compare(
     admin: &Admin,
     request: CompareRequest,
 ) -> Result<ComparePage, ChangeError> {
-    admin.manager.require_format(FEED_VERSION).await?;
     let replication = &admin.outbound()?.replication;
     replication.compare(&request).await.map_err(change_error)
 }

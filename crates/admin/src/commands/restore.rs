@@ -70,8 +70,5 @@ pub(super) async fn require_ended(admin: &Admin) -> Result<(), ChangeError> {
 
 async fn load(admin: &Admin) -> Result<Option<RestoreState>, ChangeError> {
     let meta = &admin.manager.meta;
-    if !meta.has_maintenance().await? {
-        return Ok(None);
-    }
     Ok(RestoreState::load(&WorkRecords::new(meta.clone())).await?)
 }

@@ -11,7 +11,6 @@ use cairn_settings::describe_contents;
 use cairn_status::inspect::processes::tiers::missing_tier;
 use cairn_types::cluster::Profile;
 use cairn_types::id::PoolId;
-use cairn_types::namespace::{LIFECYCLE_VERSION, TIER_CHECK_VERSION};
 use cairn_types::storage_class::{StorageClass, parse_disk_class};
 use serde::{Deserialize, Serialize};
 
@@ -92,7 +91,6 @@ pub(crate) async fn list(admin: &Admin) -> Result<Vec<ClassMapping>, ChangeError
 
 pub(crate) async fn tiers(admin: &Admin) -> Result<Vec<TierUse>, ChangeError> {
     let manager = &admin.manager;
-    manager.require_format(TIER_CHECK_VERSION).await?;
     let layout = manager.layout().await?;
     let inventory = TierInventory::take(&manager.meta, &layout).await?;
     let tiers = inventory.tiers.iter().map(|(tier, contents)| TierUse {
@@ -105,7 +103,6 @@ pub(crate) async fn tiers(admin: &Admin) -> Result<Vec<TierUse>, ChangeError> {
 pub(crate) async fn map(admin: &Admin, request: ClassChange) -> Result<ClassMapping, ChangeError> {
     let manager = &admin.manager;
     let class = parse_class(&request.class)?;
-    manager.require_format(LIFECYCLE_VERSION).await?;
     let meta_nodes = admin.monitor.inspector.meta_reports().await;
     let ClusterManager {
         meta,

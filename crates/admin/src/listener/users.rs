@@ -2,7 +2,6 @@
 
 use cairn_access_admin::users::{Subject, UserChangeResult};
 use cairn_admin_api::bodies::{ErrorResponse, read};
-use cairn_types::namespace::IDENTITY_VERSION;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::Admin;
@@ -70,12 +69,7 @@ impl Change {
         let users = &admin.access.users;
         let done = match self {
             Self::CreateUser => users.create_iam(&read(body)?).await,
-            Self::Add(subject) => {
-                if subject == Subject::Account {
-                    admin.manager.require_format(IDENTITY_VERSION).await?;
-                }
-                users.of(subject).add(&read(body)?).await
-            }
+            Self::Add(subject) => users.of(subject).add(&read(body)?).await,
             Self::Edit(subject) => users.of(subject).edit(&read(body)?).await,
             Self::RemoveUser => users.remove(&read::<UserReference>(body)?.id).await,
             Self::RemoveAccount => {

@@ -50,7 +50,6 @@ pub struct Move {
 impl ClusterManager {
     /// Queries all storage nodes and the coordinator's records. Fails if the metadata format has none.
     pub(crate) async fn outlook(&self) -> Result<Outlook, ChangeError> {
-        self.require_maintenance().await?;
         let layout = self.layout().await?;
         let nodes = layout.topology().nodes.iter();
         let records = WorkRecords::new(self.meta.clone());

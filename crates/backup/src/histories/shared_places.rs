@@ -176,9 +176,6 @@ impl SharedPlaces {
 
 /// Ends the findings about places that the settings no longer have.
 async fn forget_removed(meta: &MetaClient, configured: &[String]) -> Result<()> {
-    if !meta.has_maintenance().await? {
-        return Ok(());
-    }
     let records = WorkRecords::new(meta.clone());
     for (name, record) in History::load(&records).await?.places {
         if record.obstacle.is_some() && !configured.contains(&name) {

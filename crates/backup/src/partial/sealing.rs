@@ -112,7 +112,7 @@ impl Sealer {
     async fn encrypt(&self) -> Result<Sealing, Failure> {
         let mode = match &self.default {
             Some(mode) => mode.clone(),
-            None if self.keys.encrypts_by_default().await? => EncryptionMode::ClusterDefault,
+            None if self.keys.encrypts_by_default() => EncryptionMode::ClusterDefault,
             None => return Ok(Sealing::default()),
         };
         let gains_mask = matches!(mode, EncryptionMode::Kms(_));

@@ -47,7 +47,7 @@ impl TierInventory {
     /// Counts the contents, for a few seconds at most.
     ///
     /// # Errors
-    /// When a metadata group does not reply, or its leader runs a release from before `TIER_CHECK_VERSION`.
+    /// When a metadata group does not reply.
     pub fn take<'a>(
         meta: &'a MetaClient,
         layout: &'a Layout,

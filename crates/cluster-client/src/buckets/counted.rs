@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::namespace::data::Counters;
 use cairn_types::namespace::root::{BucketEntry, BucketState};
-use cairn_types::namespace::{DIGEST_VERSION, DataQuery, DataView, Refusal};
+use cairn_types::namespace::{DataQuery, DataView, Refusal};
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
 
@@ -14,13 +14,12 @@ use crate::meta::QueryError;
 
 impl Buckets {
     /// Returns all buckets by name, with their counters. Leaves out those that
-    /// are being created or are drained. Cost: two queries per 1,000 buckets; one per bucket before `DIGEST_VERSION`.
+    /// are being created or are drained. Cost: two queries per 1,000 buckets.
     ///
     /// # Errors
     /// When a group does not reply.
     pub fn counted(&self) -> BoxFuture<'_, Result<Vec<(BucketEntry, Counters)>, QueryError>> {
         Box::pin(async move {
-            let has_pages = self.meta.apply_version().await? >= DIGEST_VERSION;
             let mut read_groups = BTreeSet::new();
             let mut known = BTreeMap::new();
             let mut all = self.all(None);
@@ -30,7 +29,7 @@ impl Buckets {
                     continue;
                 }
                 let group = entry.group_of("");
-                if has_pages && read_groups.insert(group) {
+                if read_groups.insert(group) {
                     known.extend(self.group_counters(group).await?);
                 }
                 let counters = match known.remove(&entry.bucket) {
@@ -62,7 +61,7 @@ impl Buckets {
         Ok(count)
     }
 
-    /// Returns the counters of all buckets in a data group, with one query per 1,000. Needs `DIGEST_VERSION`.
+    /// Returns the counters of all buckets in a data group, with one query per 1,000.
     ///
     /// # Errors
     /// When the group does not reply.

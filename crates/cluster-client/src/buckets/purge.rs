@@ -26,8 +26,8 @@ impl Buckets {
     /// Cost: four commits, and one more for every 1,000 versions, uploads and parts.
     ///
     /// # Errors
-    /// `Malformed` if the metadata nodes do not allow purges, and `UpgradeIncomplete` if they do not activate
-    /// apply version 3 in time. After any other error, repeating the call continues the purge.
+    /// `Malformed` if the metadata nodes do not allow purges. After any other error,
+    /// repeating the call continues the purge.
     pub fn purge<'a>(&'a self, name: &'a BucketName) -> BoxFuture<'a, Result<(), MutateError>> {
         Box::pin(async move {
             self.forget(name);
@@ -73,7 +73,7 @@ impl Buckets {
         let epoch = deleting.epoch;
         for group in groups(&deleting) {
             let purge = DataMutation::PurgeBucket { bucket, epoch };
-            match self.meta.mutate_data_after_upgrade(group, purge).await {
+            match self.meta.mutate_data(group, purge).await {
                 Ok(_) => {}
                 Err(error) if is_outdated(&error) => return Ok(DeletionResult::Outdated),
                 Err(error @ MutateError::Refused(_)) => {

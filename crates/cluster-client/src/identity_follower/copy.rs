@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cairn_types::account::CanonicalId;
 use cairn_types::namespace::identity::{IdentityVersion, RecordChanges};
-use cairn_types::namespace::{IDENTITY_VERSION, RootQuery, RootView};
+use cairn_types::namespace::{RootQuery, RootView};
 
 use super::IdentitySnapshot;
 use crate::accounts::{self, ATTEMPTS, Identities};
@@ -16,8 +16,6 @@ pub(super) struct IdentityCopy<S> {
     pub(super) snapshot: Arc<S>,
     pub(super) version: IdentityVersion,
     accounts: Arc<Identities>,
-    /// Whether `IDENTITY_VERSION` is active, so that every metadata node can list changes.
-    can_list_changes: bool,
 }
 
 impl<S: IdentitySnapshot> IdentityCopy<S> {
@@ -26,7 +24,6 @@ impl<S: IdentitySnapshot> IdentityCopy<S> {
             snapshot: Arc::new(empty),
             version: IdentityVersion::default(),
             accounts: Arc::default(),
-            can_list_changes: false,
         }
     }
 
@@ -35,31 +32,12 @@ impl<S: IdentitySnapshot> IdentityCopy<S> {
         self.accounts.entries().is_empty() && self.version.records.get() == 0
     }
 
-    /// Returns a copy with all changes that were committed before this call. `reported` is a version that
-    /// the root group has just had.
+    /// Returns a copy with all changes that were committed before this call.
     pub(super) async fn updated(
         mut self,
         meta: &MetaClient,
         empty: &Self,
-        reported: Option<IdentityVersion>,
     ) -> Result<Self, QueryError> {
-        if !self.can_list_changes && meta.apply_version().await? < IDENTITY_VERSION {
-            // There are no records yet, but a restore raises their revision all the same.
-            self.version.records = reported.unwrap_or(self.version).records;
-            let Some(fetched) = accounts::fetch_newer(meta, self.version.accounts).await? else {
-                return Ok(self);
-            };
-            // After an activation in between, the accounts might be one half of a transaction.
-            if meta.apply_version().await? < IDENTITY_VERSION {
-                self.set_accounts(fetched);
-                Arc::make_mut(&mut self.snapshot).set_version(self.version);
-                return Ok(self);
-            }
-        }
-        self.with_changes(meta, empty).await
-    }
-
-    async fn with_changes(mut self, meta: &MetaClient, empty: &Self) -> Result<Self, QueryError> {
         let before = Arc::clone(&self.snapshot);
         let mut accounts = Arc::clone(&self.accounts);
         for _ in 0..ATTEMPTS {
@@ -78,7 +56,6 @@ impl<S: IdentitySnapshot> IdentityCopy<S> {
             if !Arc::ptr_eq(&before, &self.snapshot) {
                 Arc::make_mut(&mut self.snapshot).set_version(self.version);
             }
-            self.can_list_changes = true;
             return Ok(self);
         }
         Err(accounts::keep_changing())

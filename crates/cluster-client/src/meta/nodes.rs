@@ -32,7 +32,7 @@ pub struct MetaNodeStatus {
     pub full_backup: Bytes,
     /// The node's view of the alerts, as `cairn_admin_api` encodes it; empty while the node starts.
     pub alerts: Bytes,
-    /// The node's view of the store-wide settings, as `cairn_settings` encodes it; empty from earlier releases.
+    /// The node's view of the store-wide settings, as `cairn_settings` encodes it.
     pub settings: Bytes,
     /// Progress of the node's scrub; `None` if the node does not scrub.
     pub scrub: Option<MetaScrubStatus>,
@@ -120,21 +120,6 @@ impl MetaClient {
                 settings: status.settings,
                 scrub: status.scrub,
             })
-        })
-    }
-
-    /// Returns the newest apply version that a node supports; 0 means 1.
-    ///
-    /// # Errors
-    /// When the node does not reply.
-    pub fn supported_version(&self, node: NodeId) -> BoxFuture<'_, Result<u32, NodeError>> {
-        Box::pin(async move {
-            let mut stub = self.stub_of(node)?;
-            let call = stub.identify(with_timeout(meta::IdentifyRequest {}, STATUS_TIMEOUT));
-            Ok(reply(call, STATUS_TIMEOUT)
-                .await?
-                .into_inner()
-                .apply_version)
         })
     }
 

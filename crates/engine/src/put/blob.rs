@@ -97,8 +97,7 @@ pub(super) async fn write<S: Source>(
             .map_err(|error| unavailable(&error))?;
         let mut md5 = writer.digest.fork();
         let length = limit_stripes(length, &placement);
-        let narrow_len_max =
-            narrow::len_max(writer.shared, &placement, &writer.format, length).await;
+        let narrow_len_max = narrow::len_max(writer.shared, &placement, &writer.format, length);
         if narrow_len_max > 0 {
             // A narrow blob meets only some of the group's failed disks, so it may take an attempt more to find all.
             attempts_max = ATTEMPTS + 1;

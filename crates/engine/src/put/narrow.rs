@@ -3,35 +3,17 @@
 //! A narrow blob has as many parity shards as the other blobs of its placement group, on a subset of the same
 //! members. So it survives every loss that they survive, wherever the members move.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
-
 use cairn_runtime::random;
 use cairn_types::cluster::Profile;
 use cairn_types::encryption::encrypted_len;
-use cairn_types::namespace::NARROW_BLOB_VERSION;
 
 use super::body::BodyFormat;
 use super::stripe::BlobLength;
 use crate::engine::SharedEngine;
 use crate::placement::Placement;
 
-/// Time for which a write waits for the active format. Writes must go on without the root group.
-const FORMAT_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// Pause between queries of the active format, until it allows narrow blobs.
-const FORMAT_INTERVAL: Duration = Duration::from_secs(5);
-
-/// Cached knowledge of whether the active format allows narrow blobs.
-#[derive(Default)]
-pub(crate) struct FormatGate {
-    is_open: AtomicBool,
-    /// Earliest time of the next query, on the monotonic clock. Locked during a query, so that writes share it.
-    next_query: tokio::sync::Mutex<Duration>,
-}
-
 /// Returns the stored length up to which the next blob is narrow; 0 if it cannot be. A narrow blob has one stripe.
-pub(super) async fn len_max(
+pub(super) fn len_max(
     shared: &SharedEngine,
     placement: &Placement,
     format: &BodyFormat,
@@ -48,7 +30,7 @@ pub(super) async fn len_max(
     };
     let limit = limit.min(u64::from(placement.cell_len) * narrow.k() as u64);
     let is_large = matches!(length, BlobLength::Exactly(len) if len > limit);
-    if is_large || !is_format_active(shared).await {
+    if is_large {
         return 0;
     }
     limit
@@ -88,22 +70,6 @@ fn sample(members: &[u8], count: usize, start: usize) -> Vec<u8> {
     assert!(count <= len, "each shard has a member of its own");
     let picks = (0..count).map(|pick| (start + pick * len) / count % len);
     picks.filter_map(|at| members.get(at).copied()).collect()
-}
-
-async fn is_format_active(shared: &SharedEngine) -> bool {
-    let gate = &shared.narrow_format;
-    if gate.is_open.load(Ordering::Relaxed) {
-        return true;
-    }
-    let mut next_query = gate.next_query.lock().await;
-    if shared.clock.monotonic() >= *next_query {
-        let query = Box::pin(shared.meta.apply_version());
-        if let Ok(Ok(NARROW_BLOB_VERSION..)) = tokio::time::timeout(FORMAT_TIMEOUT, query).await {
-            gate.is_open.store(true, Ordering::Relaxed);
-        }
-        *next_query = shared.clock.monotonic() + FORMAT_INTERVAL;
-    }
-    gate.is_open.load(Ordering::Relaxed)
 }
 
 #[cfg(test)]

@@ -52,7 +52,6 @@ pub(crate) struct Setup {
     pub(crate) read_grace: Option<Duration>,
     /// Encryption of all writes.
     pub(crate) encryption: Option<EncryptionMode>,
-    pub(crate) apply_version: u32,
 }
 
 impl Default for Setup {
@@ -70,7 +69,6 @@ impl Default for Setup {
             has_remote_disks: false,
             read_grace: None,
             encryption: None,
-            apply_version: cairn_catalog::APPLY_VERSION,
         }
     }
 }
@@ -120,7 +118,7 @@ impl Cluster {
         let clock = SystemClock::shared();
         let metrics = Metrics::new();
         let tasks = Tasks::new();
-        let metadata = InMemoryMetadata::new(clock.clone(), setup.apply_version);
+        let metadata = InMemoryMetadata::new(clock.clone());
         let profile = Profile::parse(setup.profile).unwrap();
         let count = profile.width() + setup.spare_disks;
         let ids: Vec<_> = (1..).take(count).map(DiskId::new).collect();

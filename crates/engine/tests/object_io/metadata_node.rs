@@ -24,10 +24,10 @@ struct SharedNode {
 }
 
 impl InMemoryMetadata {
-    pub(crate) fn new(clock: SharedClock, apply_version: u32) -> Self {
+    pub(crate) fn new(clock: SharedClock) -> Self {
         Self {
             shared: Arc::new(SharedNode {
-                catalog: CatalogNode::new(clock).with_apply_version(apply_version),
+                catalog: CatalogNode::new(clock),
                 log: Mutex::default(),
                 loses_replies: AtomicBool::new(false),
                 is_unavailable: AtomicBool::new(false),

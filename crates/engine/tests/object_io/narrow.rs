@@ -64,10 +64,9 @@ async fn bodies_up_to_the_limit_are_read_with_two_requests() {
 }
 
 #[tokio::test]
-async fn narrow_blobs_need_the_setting_and_the_format() {
+async fn narrow_blobs_need_the_setting() {
     let off = start(|setup| setup.config.narrow_len_max = 0).await;
-    let old = start(|setup| setup.apply_version = NARROW_BLOB_VERSION - 1).await;
-    for (cluster, is_narrow) in [(off, false), (old, false), (start(|_| {}).await, true)] {
+    for (cluster, is_narrow) in [(off, false), (start(|_| {}).await, true)] {
         let extent = put(&cluster, &pattern(LEN)).await;
         assert_eq!(extent.is_narrow(), is_narrow);
         let commit = Mutation::Data(DataMutation::ReplaceBlob {

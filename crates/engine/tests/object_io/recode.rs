@@ -5,8 +5,8 @@ use cairn_testkit::wait::soon;
 use cairn_types::cluster::Profile;
 use cairn_types::id::PoolId;
 use cairn_types::name::ObjectKey;
+use cairn_types::namespace::RootMutation;
 use cairn_types::namespace::data::{Rename, RenameTarget, SharedCopy, WriteCondition, extents};
-use cairn_types::namespace::{RootMutation, SHARING_VERSION};
 use cairn_types::object::{Extent, ObjectVersion};
 use cairn_types::storage_class::ClassTarget;
 use cairn_types::storage_class::StorageClass::{self, Standard, StandardIa};
@@ -189,18 +189,4 @@ async fn object_that_is_renamed_during_its_transition_keeps_its_blob() {
     let late = engine.recode(&old, StandardIa, Some(source.version));
     assert_eq!(late.await.unwrap(), Recoded::Superseded);
     assert_eq!(extents(&cluster.record("new").await.content), [old]);
-}
-
-#[tokio::test]
-async fn format_without_sharing_gets_the_command_without_a_selection() {
-    let cluster = Cluster::start(Setup {
-        apply_version: SHARING_VERSION - 1,
-        ..Setup::default()
-    })
-    .await;
-    cluster.put("key", &pattern(LEN)).await.unwrap();
-    let old = extents(&cluster.record("key").await.content)[0].clone();
-    select_pool(&cluster, "2+1", StandardIa).await;
-    let recoded = cluster.engine.recode(&old, StandardIa, None).await;
-    assert_eq!(recoded.unwrap(), Recoded::Replaced);
 }

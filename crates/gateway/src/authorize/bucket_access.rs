@@ -441,7 +441,7 @@ impl BucketAccess {
         }
         let (mut owner, acl) = accepted?;
         if self.caller.identity.is_none() {
-            owner = Box::pin(self.anonymous_owner()).await?;
+            owner = self.anonymous_owner();
         }
         Ok(ObjectSettings {
             owner,

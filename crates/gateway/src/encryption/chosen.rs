@@ -158,7 +158,7 @@ impl ChosenEncryption {
         bucket: &BucketEncryption,
     ) -> Result<Self, ApiError> {
         let named = requested.mode_in(bucket)?;
-        let sealed = if named.is_some() || keys.encrypts_by_default().await? {
+        let sealed = if named.is_some() || keys.encrypts_by_default() {
             let mode = named.clone().unwrap_or(EncryptionMode::ClusterDefault);
             authorize_key(keys, access, GENERATE_DATA_KEY, &mode)?;
             let customer = requested.customer_key().map(wrapping_key);

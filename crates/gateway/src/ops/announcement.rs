@@ -10,7 +10,6 @@ use cairn_runtime::random;
 use cairn_s3::output::set_version;
 use cairn_types::id::UploadId;
 use cairn_types::import::ForeignId;
-use cairn_types::namespace::ANNOUNCED_ID_VERSION;
 use cairn_types::namespace::data::Committed;
 use cairn_types::version::{NamedVersion, Versioning};
 use http::HeaderMap;
@@ -56,13 +55,11 @@ impl Announcement {
     }
 
     /// Returns the header with the version id, which binds all later commits. There is none in a bucket without
-    /// versioning, and none until all metadata nodes can store an announced id.
+    /// versioning.
     pub(super) async fn publish(&self, access: &BucketAccess) -> HeaderMap {
-        let buckets = access.engine().buckets();
-        let is_supported = buckets.require_format(ANNOUNCED_ID_VERSION).await.is_ok();
         let mut announced = self.announced.lock().await;
         *announced = match access.rules().settings.versioning {
-            Some(Versioning::Enabled) if is_supported => Some(NamedVersion::Id(self.id.into())),
+            Some(Versioning::Enabled) => Some(NamedVersion::Id(self.id.into())),
             Some(Versioning::Suspended) if self.names_null_version => Some(NamedVersion::Null),
             Some(_) | None => None,
         };

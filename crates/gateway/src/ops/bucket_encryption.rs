@@ -6,7 +6,6 @@ use cairn_s3::error::S3Error;
 use cairn_s3::output::setting;
 use cairn_s3::xml::encryption::{parse_encryption, write_encryption};
 use cairn_types::encryption::EncryptionMode;
-use cairn_types::namespace::ENCRYPTION_VERSION;
 use cairn_types::settings::DocumentKind;
 use http::HeaderValue;
 
@@ -26,7 +25,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
     let mut configuration = rules.encryption.clone();
     if configuration.default.is_none()
         && context.dialect().reports_cluster_encryption()
-        && gateway.keys.encrypts_by_default().await?
+        && gateway.keys.encrypts_by_default()
     {
         configuration.default = Some(EncryptionMode::S3);
     } else if !rules.settings.documents.contains_key(&KIND) {
@@ -45,8 +44,6 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 /// Stores the configuration. Existing objects and open uploads keep their encryption.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let configuration = context.read_document(body, parse_encryption).await?;
-    let engine = context.engine();
-    engine.buckets().require_format(ENCRYPTION_VERSION).await?;
     if configuration.default == Some(EncryptionMode::S3) {
         // Without a usable master key, this default would make every later write fail.
         let keys = &context.gateway.keys;

@@ -11,7 +11,6 @@ use cairn_s3::output::{bucket_configured, setting};
 use cairn_s3::xml::lifecycle::{
     MINIMUM_SIZE_HEADER, minimum_size_header, parse_lifecycle, write_lifecycle,
 };
-use cairn_types::namespace::LIFECYCLE_VERSION;
 use cairn_types::settings::{DocumentKind, SettingChange};
 use http::{HeaderValue, Response};
 
@@ -46,8 +45,6 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
         kind: KIND,
         document: Some(document.map_err(|_| Code::MaxMessageLengthExceeded)?),
     };
-    let engine = context.engine();
-    engine.buckets().require_format(LIFECYCLE_VERSION).await?;
     let index = bucket_settings::change(context, |_| Ok(change.clone())).await?;
     let response = with_minimum_size(bucket_configured(), &configuration);
     Ok(with_index(index, response))

@@ -116,7 +116,6 @@ async fn checked_rules(
     source: &BucketRules,
     mut logging: Logging,
 ) -> Result<LogRules, ApiError> {
-    context.require_feeds().await?;
     check_prefix(source, &logging.prefix)?;
     let gateway = context.gateway;
     let dialect = gateway.config.compatibility.dialect();

@@ -6,7 +6,6 @@ use cairn_s3::output::{setting, setting_removed};
 use cairn_s3::xml::metrics::{
     CONFIGURATIONS_MAX, MetricsConfiguration, parse_metrics, write_metrics, write_metrics_list,
 };
-use cairn_types::namespace::{METRICS_VERSION, Refusal};
 use cairn_types::settings::{DocumentKind, SettingChange};
 
 use super::{OperationContext, OperationResult, bucket_settings, with_index};
@@ -34,9 +33,6 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     if new.id != id {
         let message = "The Id in the document must equal the parameter id";
         return Err(S3Error::invalid_argument("id", id, message).into());
-    }
-    if !context.has_format(METRICS_VERSION).await? {
-        return Err(Refusal::UpgradeIncomplete.into());
     }
     edit(context, |all| {
         all.retain(|stored| stored.id != id);

@@ -37,7 +37,6 @@ async fn store(context: OperationContext<'_>, rules: &[Rule]) -> Result<u64, Api
     let access = context.bucket_access()?;
     // No settings guard covers the test event, so outdated rules must not authorize it.
     let current = access.fresh_rules().await?;
-    context.require_feeds().await?;
     let directory = context.gateway.identities.service.current().await?;
     access
         .refuse_denied_notifications(&directory, rules)

@@ -69,8 +69,6 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
         let replaced = rules.as_iam_bucket().policy;
         check_principals(&context.gateway.identities, &policy, replaced).await?;
     }
-    let engine = context.engine();
-    engine.buckets().require_format(policy.min_format()).await?;
     let failure =
         withdrawal_failure(context, Some((&input.bucket, text.as_str(), &policy))).await?;
     if failure == Some(GRANT_STAYS_PUBLIC) {

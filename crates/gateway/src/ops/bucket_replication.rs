@@ -47,7 +47,6 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     let gateway = context.gateway;
     let access = context.bucket_access()?;
     let source = access.fresh_rules().await?;
-    context.require_feeds().await?;
     check_source(&source)?;
     let actor = match passed_role(context, &configuration.role).await? {
         Some(role) => role,

@@ -142,12 +142,6 @@ pub(super) async fn subscribe(
     let bucket = access.entry().bucket;
     let document = text.map(document).transpose()?;
     let is_removal = document.is_none();
-    if document.is_some() {
-        context.require_feeds().await?;
-    } else if !context.has_feeds().await? {
-        // No such document can exist yet.
-        return Ok(read(context).await?.index);
-    }
     let setting = SettingChange::Subscribed {
         kind,
         document,

@@ -5,7 +5,6 @@ use cairn_s3::error::S3Error;
 use cairn_s3::input::PutBucketTaggingInput;
 use cairn_s3::output::bucket_tags_stored;
 use cairn_s3::xml::tagging::{parse_tagging, write_tag_pairs};
-use cairn_types::namespace::IDENTITY_VERSION;
 use cairn_types::settings::{Document, DocumentKind, SettingChange};
 
 use super::bucket_settings;
@@ -31,11 +30,6 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     // A denial comes before an error in the document.
     context.bucket_access()?.authorize(check).await?;
     let tags = tags?;
-    if tags.array_windows().any(|[left, right]| left.0 == right.0) {
-        // Gateways of earlier releases cannot read a repeated key.
-        let engine = context.engine();
-        engine.buckets().require_format(IDENTITY_VERSION).await?;
-    }
     let document = document(tags.iter().map(|(key, value)| (&**key, &**value)))?;
     let index = bucket_settings::change(context, |_| {
         Ok(SettingChange::Document {

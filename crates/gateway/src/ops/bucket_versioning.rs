@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use cairn_engine::Engine;
-use cairn_replication::refill::{self, REFILL_VERSION};
+use cairn_replication::refill;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::output::{bucket_configured, bucket_versioning};
 use cairn_s3::replication::announce_replicas;
 use cairn_s3::xml::versioning::parse_versioning;
-use cairn_types::namespace::MFA_DELETE_VERSION;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::DocumentKind;
 use cairn_types::version::Versioning;
@@ -28,12 +27,8 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
         .await?;
     let names_mfa_delete = has_mfa_delete(&context.bucket_access()?.rules());
     let mut response = bucket_versioning(versioning.value, names_mfa_delete);
-    if context.has_feeds().await? {
-        announce_replicas(response.headers_mut());
-    }
-    if context.has_format(REFILL_VERSION).await? {
-        refill::announce(response.headers_mut());
-    }
+    announce_replicas(response.headers_mut());
+    refill::announce(response.headers_mut());
     Ok(with_index(versioning.index, response))
 }
 
@@ -67,10 +62,7 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     };
     match access.retry_on_settings_change(put).await {
         Ok(index) => {
-            if names_mfa_delete
-                && !has_mfa_delete(&access.rules())
-                && context.engine().buckets().meta().apply_version().await? >= MFA_DELETE_VERSION
-            {
+            if names_mfa_delete && !has_mfa_delete(&access.rules()) {
                 return bucket_settings::put_document(
                     context,
                     DocumentKind::MfaDelete,

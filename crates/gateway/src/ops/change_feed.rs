@@ -121,7 +121,6 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
         .settings
         .feed
         .unwrap_or_default();
-    context.require_feeds().await?;
     authorize_limits(access, parse_feed_limits(&document, current)?).await?;
     let index = bucket_settings::change(context, |rules| {
         let limits = parse_feed_limits(&document, rules.settings.feed.unwrap_or_default())?;
@@ -132,7 +131,6 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
 
 /// Removes the limits. The feed stays on while it has consumers.
 pub(super) async fn delete(context: OperationContext<'_>) -> OperationResult {
-    context.require_feeds().await?;
     authorize_limits(context.bucket_access()?, FeedLimits::default()).await?;
     let index = bucket_settings::change(context, |_| Ok(SettingChange::Feed(None)));
     Ok(with_index(index.await?, setting_removed()))

@@ -143,7 +143,7 @@ pub(super) async fn commit_shared(
                 note::object_len(committed.value.len);
                 return Ok(Some(committed));
             }
-            Err(MutateError::Refused(Refusal::NotShareable | Refusal::UpgradeIncomplete)) => {
+            Err(MutateError::Refused(Refusal::NotShareable)) => {
                 return Ok(None);
             }
             Err(error) => retries.reauthorize(access, error.into()).await?,

@@ -125,7 +125,6 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
 }
 
 async fn turn_feed_on(context: OperationContext<'_>) -> Result<u64, ApiError> {
-    context.require_feeds().await?;
     let limits = FeedLimits {
         retention_seconds: RETENTION_SECONDS,
         ..FeedLimits::default()

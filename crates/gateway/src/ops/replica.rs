@@ -50,8 +50,6 @@ pub(super) async fn headers(
     if !is_valid {
         return Err(invalid("The versionId must be that of the replica."));
     }
-    // Boxed, so that the query does not enlarge the future of every write.
-    Box::pin(context.require_feeds()).await?;
     // The permission for tags depends on the document: see `put_settings`.
     if context.route.operation != Operation::PutObjectTagging {
         check_sender(context).await?;

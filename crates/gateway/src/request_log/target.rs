@@ -279,7 +279,7 @@ impl<'a> LogTarget<'a> {
         let keys = &self.gateway.keys;
         let named = self.rules.encryption.default.clone();
         let mut options = StageOptions::default();
-        if named.is_some() || keys.encrypts_by_default().await? {
+        if named.is_some() || keys.encrypts_by_default() {
             let mode = named.unwrap_or(EncryptionMode::ClusterDefault);
             options.encryption = Some(keys.generate(mode, None).await?);
         }

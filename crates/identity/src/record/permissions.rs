@@ -58,11 +58,6 @@ pub struct StoredGrant {
     pub owner: Option<String>,
 }
 
-impl StoredGrant {
-    /// First metadata format whose gateways read grants.
-    pub const FORMAT: u32 = 10;
-}
-
 #[derive(Message)]
 struct InlinePolicies {
     #[prost(btree_map = "string, string", tag = "1")]

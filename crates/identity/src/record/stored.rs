@@ -4,13 +4,10 @@ use std::fmt;
 
 use cairn_policy::ArnKind;
 use cairn_types::account::CanonicalId;
-use cairn_types::namespace::KEY_TERMS_VERSION;
 use cairn_types::namespace::identity::RecordKey;
 use prost::Message;
 
-use super::{
-    Entity, Group, ManagedPolicy, OidcProvider, Permissions, PolicyHolder, Role, StoredGrant, User,
-};
+use super::{Entity, Group, ManagedPolicy, OidcProvider, Permissions, PolicyHolder, Role, User};
 use crate::Topic;
 use crate::directory::{Directory, Table};
 use crate::limits::Limited;
@@ -185,27 +182,6 @@ impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.word())
     }
-}
-
-/// Returns the metadata format that a record needs, if earlier gateways would ignore and drop one of its fields.
-pub(crate) fn min_format(record: &dyn std::any::Any) -> Option<u32> {
-    let of_user = record.downcast_ref().map(User::permissions);
-    let held = of_user.or(record.downcast_ref().map(Role::permissions));
-    if held.is_some_and(|held| !held.grants.is_empty()) {
-        return Some(StoredGrant::FORMAT);
-    }
-    let has_terms = |user: &User| !user.key_terms.is_empty();
-    let is_disabled = |group: &Group| group.is_disabled;
-    let is_translated = |policy: &ManagedPolicy| {
-        policy
-            .versions
-            .iter()
-            .any(|version| version.original.is_some())
-    };
-    (record.downcast_ref().is_some_and(has_terms)
-        || record.downcast_ref().is_some_and(is_disabled)
-        || record.downcast_ref().is_some_and(is_translated))
-    .then_some(KEY_TERMS_VERSION)
 }
 
 /// Decodes a record, without keeping a reference to `value`. Returns `None` if any part is unreadable.

@@ -1,13 +1,12 @@
 //! Commit of transactions, with retries after conflicts.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cairn_cluster_client::{Accounts, MutateError};
 use cairn_runtime::random;
 use cairn_types::account::CanonicalId;
 use cairn_types::namespace::identity::{IdentityTransaction, TRANSACTION_ITEMS_MAX};
-use cairn_types::namespace::{AccountMutation, AccountRefusal, IDENTITY_VERSION, Refusal};
+use cairn_types::namespace::{AccountRefusal, Refusal};
 
 use super::IdentityService;
 use crate::key_pair::SealingKeys;
@@ -65,12 +64,6 @@ impl IdentityService {
             }
             let result = result?;
             let is_serial = transaction.is_serial;
-            if let Some(format) = transaction.min_format {
-                let buckets = self.buckets();
-                Box::pin(buckets.require_format(format))
-                    .await
-                    .map_err(IdentityError::from)?;
-            }
             let taken = transaction.taken_name.take();
             let freed = transaction.freed_name.take();
             let Some(prepared) = transaction.finish() else {
@@ -129,9 +122,6 @@ impl IdentityService {
 
     /// Commits a transaction. Returns `false` after a conflict, which has no effect.
     async fn commit(&self, transaction: IdentityTransaction) -> Result<bool, IdentityError> {
-        if !self.has_format().await? {
-            return self.commit_before_upgrade(transaction).await.map(|()| true);
-        }
         match self.accounts().commit(transaction).await {
             Ok(_) => Ok(true),
             // `HasRecords` means that the account to delete has got a record since the snapshot.
@@ -140,31 +130,6 @@ impl IdentityService {
             )) => Ok(false),
             Err(error) => Err(error.into()),
         }
-    }
-
-    /// Applies one by one the changes that earlier metadata formats have.
-    async fn commit_before_upgrade(
-        &self,
-        transaction: IdentityTransaction,
-    ) -> Result<(), IdentityError> {
-        let is_of_root = |change: &AccountMutation| matches!(change, AccountMutation::Put { account, .. } if account.is_account_root);
-        if !transaction.writes.is_empty() || transaction.accounts.iter().any(is_of_root) {
-            return Err(MutateError::Refused(Refusal::UpgradeIncomplete).into());
-        }
-        for change in transaction.accounts {
-            self.accounts().change(change).await?;
-        }
-        Ok(())
-    }
-
-    async fn has_format(&self) -> Result<bool, IdentityError> {
-        let known = &self.shared.has_format;
-        if !known.load(Ordering::Relaxed)
-            && self.shared.meta.apply_version().await? >= IDENTITY_VERSION
-        {
-            known.store(true, Ordering::Relaxed);
-        }
-        Ok(known.load(Ordering::Relaxed))
     }
 
     fn accounts(&self) -> Accounts {

@@ -1,23 +1,12 @@
 //! Sealing of the endpoints of topics.
 
-use cairn_cluster_client::Buckets;
 use cairn_keys::KeyError;
 use cairn_runtime::Secret;
-use cairn_types::namespace::FEED_VERSION;
 
 use super::IdentityService;
 use crate::{IdentityError, PushEndpoint};
 
 impl IdentityService {
-    /// Checks that all processes can read topics.
-    ///
-    /// # Errors
-    /// `Metadata`, with `UpgradeIncomplete` before metadata format 8.
-    pub async fn require_topics(&self) -> Result<(), IdentityError> {
-        let buckets = Buckets::new(self.shared.meta.clone());
-        Ok(buckets.require_format(FEED_VERSION).await?)
-    }
-
     /// Seals a URL, of which only `server` stays readable.
     ///
     /// # Errors

@@ -7,10 +7,10 @@
 use std::any::Any;
 
 use cairn_cluster_client::MutateError;
+use cairn_types::namespace::AccountRefusal;
 use cairn_types::namespace::identity::{
     RecordKey, TOTAL_BYTES_MAX, VALUE_LEN_MAX, VALUE_RESERVE_LEN,
 };
-use cairn_types::namespace::{AccountRefusal, IDENTITY_RESERVE_VERSION};
 use prost::Message;
 use serde_json::Value;
 
@@ -81,9 +81,6 @@ impl Transaction<'_> {
                 .account_bytes
                 .saturating_add(POLICY_RESERVE_BYTES);
             limits::check(("BytesPerAccount", account_len, limit))?;
-        }
-        if len > VALUE_LEN_MAX {
-            self.min_format = self.min_format.max(Some(IDENTITY_RESERVE_VERSION));
         }
         Ok(())
     }

@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
-use cairn_cluster_client::MutateError;
 use cairn_identity::{DEFAULT_ACCOUNT, Group, IdentityError, ManagedPolicy, Role, Tag, User};
 use cairn_runtime::Clock;
-use cairn_types::namespace::{IDENTITY_VERSION, Refusal};
 use futures::future::join_all;
 
-use crate::cluster::{ALLOW, Cluster, OTHER_ACCOUNT, create, edit, inline, root_id, stored};
+use crate::cluster::{Cluster, OTHER_ACCOUNT, create, edit, root_id, stored};
 
 fn is_name_taken<T>(result: &Result<T, IdentityError>) -> bool {
     matches!(result, Err(IdentityError::NameTaken { .. }))
@@ -165,28 +163,6 @@ async fn full_account_can_shrink_and_suspend_and_does_not_limit_others() {
         .unwrap();
     cluster.delete(&large).await;
     grow().await.unwrap();
-}
-
-#[tokio::test(start_paused = true)]
-async fn only_standalone_users_and_their_keys_change_before_the_upgrade() {
-    let cluster = Cluster::with_format(IDENTITY_VERSION - 1).await;
-    let bob = cluster.add_account("bob").await.unwrap();
-    cluster.add_key(&bob, "bob").await.unwrap();
-    assert_eq!(
-        cluster.signer("bob").await.credential.secret.expose(),
-        "secret of bob"
-    );
-    let incomplete = Some(MutateError::Refused(Refusal::UpgradeIncomplete).into());
-    assert_eq!(
-        edit(&cluster.service, &bob, inline(ALLOW)).await.err(),
-        incomplete
-    );
-    assert_eq!(cluster.add_account(OTHER_ACCOUNT).await.err(), incomplete);
-    assert_eq!(
-        crate::sessions::of_key(&cluster, "root").await.err(),
-        incomplete
-    );
-    cluster.delete(&bob).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_catalog::APPLY_VERSION;
 use cairn_cluster_client::{Accounts, MetaClient};
 use cairn_crypto::{KeyRing, MasterKey};
 use cairn_identity::{
@@ -44,14 +43,10 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) async fn start() -> Self {
-        Self::with_format(APPLY_VERSION).await
-    }
-
-    pub(crate) async fn with_format(format: u32) -> Self {
         let clock = ManualClock::new(Timestamp::from_millis(START_MS));
         let tasks = Tasks::new();
         // A commit takes time on the paused clock, so all concurrent changes read the same state first.
-        let node = CatalogNode::new(clock.clone()).with_apply_version(format);
+        let node = CatalogNode::new(clock.clone());
         let setup = ClusterSetup {
             id: CLUSTER,
             members: vec![meta_node(NODE)],

@@ -5,7 +5,6 @@ use cairn_policy::policy::{Attachment, NamedPrincipal, Policy, PolicyError};
 use cairn_s3::encryption::AWS_KMS;
 use cairn_s3::xml::public_access_block::parse_public_access_block;
 use cairn_types::name::BucketName;
-use cairn_types::namespace::IMPORT_VERSION;
 use cairn_types::settings::{BucketPolicy, Document, DocumentKind, SettingChange};
 use serde_json::{Value, json};
 
@@ -137,9 +136,5 @@ fn check_block(translation: &mut Translation<'_>, policy: &Policy) -> Result<(),
 fn parse(text: &str, name: &BucketName, is_lax: bool) -> Result<Policy, PolicyError> {
     let policy = Policy::parse(text.as_bytes(), Attachment::Bucket { name, is_lax })?;
     policy.check_keys()?;
-    // An import may run beside gateways that cannot read MinIO's own actions.
-    if policy.min_format() > IMPORT_VERSION {
-        return Err(PolicyError::Action);
-    }
     Ok(policy)
 }

@@ -10,8 +10,8 @@ use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChe
 use cairn_types::encryption::{Encryption, EncryptionMode};
 use cairn_types::etag::ETag;
 use cairn_types::import::{ImportMutation, Proof};
+use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{ListedPart, UploadInfo, WriteCondition};
-use cairn_types::namespace::{IMPORT_PROOF_VERSION, Refusal};
 use cairn_types::object::{NewUpload, PartSpan};
 use cairn_types::replication::{Replica, VersionOrigin};
 use http::Method;
@@ -258,15 +258,13 @@ impl Transfer<'_> {
     ) -> Result<bool, ImportError> {
         let engine = &self.link.importer.engine;
         let bucket = &self.link.bucket;
-        if engine.buckets().meta().apply_version().await? >= IMPORT_PROOF_VERSION {
-            let step = ImportMutation::Prove {
-                key: upload.key.key.clone(),
-                upload: upload.key.upload,
-                proof,
-                checksum_kind: checksum.as_ref().map(|sent| sent.kind),
-            };
-            Box::pin(self.link.objects().import(bucket, &step)).await?;
-        }
+        let step = ImportMutation::Prove {
+            key: upload.key.key.clone(),
+            upload: upload.key.upload,
+            proof,
+            checksum_kind: checksum.as_ref().map(|sent| sent.kind),
+        };
+        Box::pin(self.link.objects().import(bucket, &step)).await?;
         let completion = Completion {
             parts: upload.parts.clone(),
             condition: WriteCondition::Always,

@@ -8,7 +8,6 @@ use cairn_types::id::GroupId;
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::Cluster;
-use crate::harness::eventually;
 use crate::identities::{TIMEOUT, client};
 
 /// Polls the root group like a worker, until the query is skipped.
@@ -26,8 +25,7 @@ async fn poll_until_unchanged(meta: &MetaClient, changes: &mut Changes) {
 async fn group_is_unchanged_until_a_write_or_the_loss_of_its_majority() {
     let mut cluster = Cluster::start_with(&SystemClock::shared(), 10_000, None).await;
     let meta = client(&cluster);
-    let is_active = async || meta.has_maintenance().await.unwrap();
-    eventually("the format has work records", is_active).await;
+    meta.wait_for_format().await;
     let mut changes = Changes::new(&meta);
     assert!(changes.take(GroupId::ROOT));
     assert!(changes.take(GroupId::ROOT), "nothing watches yet");
@@ -52,8 +50,7 @@ async fn group_is_unchanged_until_a_write_or_the_loss_of_its_majority() {
 async fn repeated_query_is_sent_again_only_after_a_change() {
     let cluster = Cluster::start_with(&SystemClock::shared(), 10_000, None).await;
     let meta = client(&cluster);
-    let is_active = async || meta.has_maintenance().await.unwrap();
-    eventually("the format has work records", is_active).await;
+    meta.wait_for_format().await;
     let tasks = Tasks::new();
     meta.watch_changes(&tasks);
     let records = WorkRecords::new(meta.clone());

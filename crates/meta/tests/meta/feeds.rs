@@ -12,7 +12,6 @@ use cairn_rpc::proto::meta::meta_client::MetaClient;
 use cairn_runtime::SystemClock;
 use cairn_types::id::{GroupId, Order, VersionId};
 use cairn_types::name::BucketName;
-use cairn_types::namespace::FEED_VERSION;
 use cairn_types::namespace::feed::{
     ChangeOrigin, ConsumerId, ConsumerKind, ConsumerPage, Payload, Progress, Subscription,
 };
@@ -24,7 +23,7 @@ use tokio::time::timeout;
 use tonic::Code;
 
 use crate::cluster::Cluster;
-use crate::harness::{DATA, eventually, key, now};
+use crate::harness::{DATA, key, now};
 use crate::identities::{TIMEOUT, caller, client};
 
 const GROUP: GroupId = GroupId::new(DATA);
@@ -42,8 +41,7 @@ impl Watched {
     async fn start() -> Self {
         let cluster = Cluster::start_with(&SystemClock::shared(), 10_000, None).await;
         let buckets = Buckets::new(client(&cluster));
-        let is_active = async || buckets.require_format(FEED_VERSION).await.is_ok();
-        eventually("the format is active", is_active).await;
+        buckets.meta().wait_for_format().await;
         let name = BucketName::parse("bucket").unwrap();
         let bucket = buckets.create(&name, "owner").await.unwrap();
         let kind = ConsumerKind::Replication;

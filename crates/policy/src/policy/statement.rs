@@ -147,24 +147,6 @@ impl Statement {
         size_of::<Self>() + size_of_val(resources) + parts.sum::<usize>()
     }
 
-    /// Whether an action pattern matches some of `ACTIONS_OF_FORMAT_2` and no other action.
-    pub(super) fn needs_format_2(&self) -> bool {
-        let is_new = |(name, _): &(&str, _)| vocabulary::ACTIONS_OF_FORMAT_2.contains(name);
-        let mut matched = self.actions.listed().iter().map(vocabulary::actions);
-        matched.any(|actions| !actions.is_empty() && actions.iter().all(is_new))
-    }
-
-    /// Whether the statement has neither `Resource` nor `NotResource`, and so applies to nothing.
-    pub(super) fn lacks_resources(&self) -> bool {
-        matches!(&self.resources, Selection::Only(listed) if listed.is_empty())
-    }
-
-    /// Whether the statement lists an action that only MinIO accepts in a bucket policy.
-    pub(super) fn names_minio_action(&self) -> bool {
-        let mut actions = self.actions.listed().iter();
-        actions.any(|action| vocabulary::MINIO_ACTIONS.contains(&action.source()))
-    }
-
     /// Parses a statement.
     ///
     /// Source: AWS, "IAM JSON policy elements reference", "Grammar of the IAM JSON policy language".

@@ -730,21 +730,21 @@ proptest! {
 }
 
 #[test]
-fn only_a_lax_grant_can_name_an_action_of_minio_and_it_needs_format_10() {
+fn only_a_lax_grant_can_name_an_action_of_minio() {
     let name = &BucketName::parse("bucket").unwrap();
-    let format_of = |effect: &str, is_lax| {
+    let is_valid = |effect: &str, is_lax| {
         let rest = r#""Principal":"*","Action":"s3:HeadBucket","Resource":"arn:aws:s3:::bucket""#;
         let text = format!(r#"{{"Statement":{{"Effect":"{effect}",{rest}}}}}"#);
         let parsed = Policy::parse(text.as_bytes(), Attachment::Bucket { name, is_lax });
-        parsed.ok().map(|policy| policy.min_format())
+        parsed.is_ok()
     };
-    assert_eq!(format_of("Allow", true), Some(10));
-    assert_eq!(format_of("Allow", false), None);
-    assert_eq!(format_of("Deny", true), None);
+    assert!(is_valid("Allow", true));
+    assert!(!is_valid("Allow", false));
+    assert!(!is_valid("Deny", true));
 }
 
 #[test]
-fn lax_grant_without_a_resource_grants_nothing_and_needs_format_8() {
+fn lax_grant_without_a_resource_grants_nothing() {
     let name = &BucketName::parse("bucket").unwrap();
     let lax = |effect| {
         let statement = format!(r#"{{"Effect":"{effect}","Principal":"*","Action":"s3:*"}}"#);
@@ -764,5 +764,4 @@ fn lax_grant_without_a_resource_grants_nothing_and_needs_format_8() {
         context: &Context::new(),
     };
     assert_eq!(policy.evaluate(&request), Evaluation::Implicit);
-    assert_eq!(policy.min_format(), 8);
 }

@@ -4,8 +4,6 @@
 
 use std::collections::HashSet;
 
-use cairn_types::namespace::{FEED_VERSION, MINIO_ACTIONS_VERSION};
-
 use super::statement::Statement;
 use super::{NamedPrincipal, Policy, PolicyError, vocabulary};
 use crate::acl::Group;
@@ -14,7 +12,7 @@ use crate::context::normalize_key;
 use crate::identity::CanonicalId;
 use crate::user_names::UserNames;
 
-/// Global condition keys that all gateways fill in. Those that are neither here nor in `IDENTITY_KEYS`
+/// Global condition keys that gateways fill in. Those that are neither here nor in `IDENTITY_KEYS`
 /// describe features of AWS that Cairn does not have, such as organizations and VPCs.
 ///
 /// Source: AWS, "AWS global condition context keys".
@@ -36,7 +34,7 @@ pub(super) const GLOBAL_KEYS: [&str; 15] = [
     "aws:ViaAWSService",
 ];
 
-/// Global condition keys that gateways fill in from `IDENTITY_FORMAT` on. `KEY` stands for the key of a tag.
+/// Global condition keys of IAM. `KEY` stands for the key of a tag.
 pub(super) const IDENTITY_KEYS: [&str; 7] = [
     "aws:FederatedProvider",
     "aws:PrincipalTag/KEY",
@@ -50,34 +48,10 @@ pub(super) const IDENTITY_KEYS: [&str; 7] = [
 /// Condition keys that name the logged bucket when its access log is delivered. No other request has them.
 pub(super) const SOURCE_KEYS: [&str; 2] = ["aws:SourceAccount", "aws:SourceArn"];
 
-/// S3 condition keys that gateways fill in from `IDENTITY_FORMAT` on.
-const BUCKET_TAG_KEYS: [&str; 2] = ["s3:BucketTag/KEY", "s3:ResourceTag/KEY"];
-
-/// First metadata format with IAM.
-const IDENTITY_FORMAT: u32 = 7;
-
 /// Lowercase prefixes of the S3 condition keys for which Cairn never provides a value.
 const UNSUPPORTED_PREFIXES: [&str; 3] = ["s3:accessgrants", "s3:accesspoint", "s3:dataaccesspoint"];
 
 impl Policy {
-    /// Returns the oldest metadata format whose gateways can all read this bucket policy.
-    pub fn min_format(&self) -> u32 {
-        if self.statements.iter().any(Statement::names_minio_action) {
-            return MINIO_ACTIONS_VERSION;
-        }
-        if self.statements.iter().any(Statement::lacks_resources) {
-            return FEED_VERSION;
-        }
-        let mut keys = self.statements.iter().flat_map(Statement::keys);
-        if keys.any(|key| is_among(key, &IDENTITY_KEYS) || is_among(key, &BUCKET_TAG_KEYS))
-            || self.principals().any(needs_identity_format)
-        {
-            return IDENTITY_FORMAT;
-        }
-        let needs_format_2 = self.statements.iter().any(Statement::needs_format_2);
-        if needs_format_2 { 2 } else { 1 }
-    }
-
     /// Whether a condition or a variable refers to one of these keys. `/KEY` stands for any key of a tag.
     pub fn uses_any_key(&self, names: &[&str]) -> bool {
         let mut keys = self.statements.iter().flat_map(Statement::keys);
@@ -167,17 +141,6 @@ pub(crate) fn check_context_key(key: &str) -> Result<(), PolicyError> {
     is_possible
         .then_some(())
         .ok_or_else(|| PolicyError::ConditionKey(key.to_owned()))
-}
-
-/// Whether older gateways cannot parse the principal, or would not match it with a user whom it names.
-fn needs_identity_format(principal: &NamedPrincipal) -> bool {
-    match principal {
-        NamedPrincipal::Account(number) => number == DEFAULT_ACCOUNT,
-        NamedPrincipal::Arn(arn) => {
-            arn.split(':').nth(4) == Some(DEFAULT_ACCOUNT) || arn.contains(":iam:::assumed-role/")
-        }
-        _ => false,
-    }
 }
 
 pub(super) fn is_among(key: &str, names: &[&str]) -> bool {

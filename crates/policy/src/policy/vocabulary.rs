@@ -302,13 +302,6 @@ const KEYS: &[(&str, KeyScope)] = &[
     ),
 ];
 
-/// Actions that gateways of metadata format 1 lack. Those gateways cannot read a policy with an action
-/// pattern that matches only these.
-pub(super) const ACTIONS_OF_FORMAT_2: [&str; 2] = [
-    "GetBucketDefaultStorageClass",
-    "PutBucketDefaultStorageClass",
-];
-
 /// Returns the full names of all actions of S3, including the one that concerns no bucket.
 pub(crate) fn s3_action_names() -> impl Iterator<Item = &'static str> {
     static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {

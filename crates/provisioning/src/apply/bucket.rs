@@ -9,8 +9,8 @@ use cairn_admin_api::ChangeError;
 use cairn_cluster_client::MutateError;
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_types::name::BucketName;
-use cairn_types::namespace::{LIFECYCLE_VERSION, Refusal};
-use cairn_types::settings::{BucketSettings, DocumentKind, SettingChange};
+use cairn_types::namespace::Refusal;
+use cairn_types::settings::{BucketSettings, SettingChange};
 use serde::{Deserialize, Serialize};
 
 use super::principals::Principals;
@@ -41,7 +41,7 @@ pub(super) async fn check(
     let (desired, owner) = resolve(buckets.options(), spec, users)?;
     let current = buckets.find(&desired.name).await?;
     needed_changes(buckets, &desired, owner, current.as_ref())?;
-    Ok(check_format(buckets, &desired).await?)
+    Ok(())
 }
 
 /// Creates a bucket, or changes the settings that differ from `spec`. Writes nothing if all match.
@@ -61,7 +61,6 @@ pub(crate) async fn apply_adjusted(
     adjust: Adjustment,
 ) -> Result<BucketChangeResult, ProvisionError> {
     let (mut desired, owner) = resolve(buckets.options(), spec, users)?;
-    check_format(buckets, &desired).await?;
     let name = desired.name.clone();
     let mut is_created = false;
     for _ in 0..ATTEMPTS {
@@ -143,25 +142,6 @@ fn resolve<'a>(
     Ok((desired, owner))
 }
 
-/// Checks that the active metadata format can store the bucket's policy, rates and expiry rules.
-async fn check_format(buckets: &BucketAdmin, desired: &DesiredBucket) -> Result<(), ChangeError> {
-    let client = buckets.client();
-    if let Some(DesiredPolicy::Some { parsed, .. }) = &desired.policy {
-        client.require_format(parsed.min_format()).await?;
-    }
-    if let Some(quota) = desired.quota {
-        client.require_format(quota.min_format()).await?;
-    }
-    let has_expiry = desired
-        .documents
-        .iter()
-        .any(|(kind, document)| *kind == DocumentKind::Lifecycle && document.is_some());
-    if has_expiry {
-        client.require_format(LIFECYCLE_VERSION).await?;
-    }
-    Ok(())
-}
-
 /// Returns the settings that must change. If the bucket does not exist (`current` is `None`), they are
 /// the changes that a new bucket would need.
 pub(super) fn needed_changes(
@@ -205,96 +185,5 @@ fn done(name: &BucketName, changed: bool, text: String) -> BucketChangeResult {
         bucket: name.to_string(),
         changed,
         done: text,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use cairn_cluster_client::{Buckets, MetaClient};
-    use cairn_policy::CanonicalId;
-    use cairn_runtime::{SystemClock, Tasks};
-    use cairn_s3::dialect::Dialect;
-    use cairn_testkit::cluster::gateway;
-    use cairn_testkit::metadata_service::{MetadataNode, NodeReply, serve};
-    use cairn_testkit::topology::{CLUSTER, NODE};
-    use cairn_types::id::GroupId;
-    use cairn_types::namespace::root::ClusterInfo;
-    use cairn_types::namespace::{MutationRequest, Query, Reply, RootQuery, RootView, View};
-    use cairn_types::time::Timestamp;
-    use tonic::Status;
-
-    use super::*;
-    use crate::declaration::bucket::PolicySpec;
-
-    /// Metadata node of a cluster with this active format and no buckets. It refuses all changes, because its
-    /// disk is full.
-    struct FullNode(u32);
-
-    #[tonic::async_trait]
-    impl MetadataNode for FullNode {
-        async fn mutate(&self, _: GroupId, _: MutationRequest) -> Result<NodeReply<Reply>, Status> {
-            let result = Err(Refusal::MetadataDiskFull);
-            Ok(NodeReply { result, index: 1 })
-        }
-
-        async fn query(&self, _: GroupId, query: Query) -> Result<NodeReply<View>, Status> {
-            let info = ClusterInfo {
-                cluster: CLUSTER,
-                data_group_count: 1,
-                region: "us-east-1".to_owned(),
-                created: Timestamp::default(),
-                apply_version: self.0,
-            };
-            let result = match query {
-                Query::Root(RootQuery::Cluster) => Ok(View::Root(RootView::Cluster(Some(info)))),
-                _ => Err(Refusal::NoSuchBucket),
-            };
-            Ok(NodeReply { result, index: 1 })
-        }
-    }
-
-    fn bucket_admin(node: FullNode, tasks: &Tasks) -> BucketAdmin {
-        let nodes = vec![(NODE, serve(node, tasks))];
-        let timeout = Duration::from_mins(1);
-        let meta = MetaClient::new(gateway(), nodes, SystemClock::shared(), timeout);
-        let options = BucketOptions {
-            root_id: CanonicalId::parse("owner").unwrap(),
-            dialect: Dialect::Aws,
-            blocks_public_access: false,
-            is_reserved_name: |_| false,
-            lifecycle_day: cairn_lifecycle::Day::REAL,
-        };
-        BucketAdmin::new(Buckets::new(meta), options)
-    }
-
-    #[tokio::test]
-    async fn policy_that_needs_a_newer_format_is_refused_before_any_change() {
-        let tasks = Tasks::new();
-        let new_action = "PutBucketDefaultStorageClass";
-        for (active_format, action, expected) in [
-            (1, new_action, Refusal::UpgradeIncomplete),
-            (2, new_action, Refusal::MetadataDiskFull),
-            (1, "DeleteBucket", Refusal::MetadataDiskFull),
-        ] {
-            let policy = serde_json::json!({"Version": "2012-10-17", "Statement": [{
-                "Effect": "Deny",
-                "Principal": "*",
-                "Action": format!("s3:{action}"),
-                "Resource": "arn:aws:s3:::photos",
-            }]});
-            let spec = BucketSpec {
-                name: "photos".to_owned(),
-                policy: Some(PolicySpec::Json(policy.to_string())),
-                ..BucketSpec::default()
-            };
-            let buckets = bucket_admin(FullNode(active_format), &tasks);
-            let error = apply(&buckets, &spec, &Principals::default())
-                .await
-                .unwrap_err();
-            let case = format!("{action} in format {active_format}");
-            assert_eq!(error.to_string(), expected.to_string(), "{case}");
-        }
     }
 }

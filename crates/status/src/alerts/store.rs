@@ -50,10 +50,7 @@ impl AlertLogStore {
         if self.recorded.is_some() {
             return None;
         }
-        let alert_log = timeout(ACCESS_TIMEOUT, load(&self.meta))
-            .await
-            .ok()?
-            .ok()??;
+        let alert_log = timeout(ACCESS_TIMEOUT, load(&self.meta)).await.ok()?.ok()?;
         self.recorded = Some(alert_log.edition.clone());
         Some(alert_log)
     }
@@ -101,12 +98,9 @@ impl AlertLogStore {
     }
 }
 
-/// Reads the record; `None` if the active format has no work records.
-async fn load(meta: &MetaClient) -> Result<Option<AlertLog>, QueryError> {
-    if !meta.has_maintenance().await? {
-        return Ok(None);
-    }
+/// Reads the record.
+async fn load(meta: &MetaClient) -> Result<AlertLog, QueryError> {
     let record = WorkRecords::new(meta.clone()).get(RECORD).await?;
     let alert_log = record.and_then(|record| AlertLog::from_json(&record));
-    Ok(Some(alert_log.unwrap_or_default()))
+    Ok(alert_log.unwrap_or_default())
 }

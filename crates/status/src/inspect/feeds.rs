@@ -12,7 +12,6 @@ use cairn_admin_api::units::{Seconds, counted};
 use cairn_cluster_client::{Buckets, QueryError};
 use cairn_runtime::Mutex;
 use cairn_types::id::GroupId;
-use cairn_types::namespace::FEED_VERSION;
 use cairn_types::namespace::feed::{Consumer, ConsumerKind, ConsumerPage};
 use cairn_types::time::Timestamp;
 use futures::future::{BoxFuture, try_join_all};
@@ -177,8 +176,7 @@ pub fn refresh<'a>(
     pages: &'a mut Vec<ConsumerPage>,
 ) -> BoxFuture<'a, Result<Vec<(GroupId, Consumer)>, QueryError>> {
     Box::pin(async move {
-        let cluster = buckets.cluster().await?;
-        let Some(cluster) = cluster.filter(|cluster| cluster.apply_version >= FEED_VERSION) else {
+        let Some(cluster) = buckets.cluster().await? else {
             return Ok(Vec::new());
         };
         let feeds = buckets.feeds();

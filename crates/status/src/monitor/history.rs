@@ -78,9 +78,6 @@ pub fn read(meta: &MetaClient) -> BoxFuture<'_, Option<Vec<Sample>>> {
 
 /// Stores a sample in each ring that has none for its current interval.
 pub(crate) async fn record(meta: &MetaClient, status: &ClusterStatus) -> Result<(), ChangeError> {
-    if !meta.has_maintenance().await? {
-        return Ok(());
-    }
     let time_ms = meta.clock().now().as_millis();
     let names = due_records(&load(meta).await?, time_ms);
     if names.is_empty() {

@@ -81,7 +81,7 @@ struct ExpectedCopy {
 /// of each group that has archived ones are read at least once.
 ///
 /// # Errors
-/// When a metadata group does not reply, or its leader runs a release from before `TIER_CHECK_VERSION`.
+/// When a metadata group does not reply.
 pub fn compare_tiers<'a>(
     meta: &'a MetaClient,
     topology: &'a TopologyCache,

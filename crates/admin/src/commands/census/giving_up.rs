@@ -6,7 +6,6 @@ use cairn_admin_api::ChangeError;
 use cairn_census::GivenUp;
 use cairn_cluster_client::Blobs;
 use cairn_types::id::{BlobId, GroupId};
-use cairn_types::namespace::RECORD_REPLACEMENT_VERSION;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::Admin;
@@ -28,7 +27,6 @@ pub struct GiveUpRequest {
 /// Adds blobs to the record, and removes those that no version refers to any more.
 pub(crate) async fn run(admin: &Admin, request: GiveUpRequest) -> Result<(), ChangeError> {
     let manager = &admin.manager;
-    manager.require_format(RECORD_REPLACEMENT_VERSION).await?;
     let record = GivenUp::load(&manager.meta).await?;
     let mut by_group: BTreeMap<GroupId, Vec<BlobId>> = BTreeMap::new();
     for text in &record.blobs {

@@ -5,7 +5,6 @@
 use cairn_admin_api::ChangeError;
 use cairn_census::tiers::{TierCounts, TierState};
 use cairn_cluster_client::{Schedule, WorkRecords};
-use cairn_types::namespace::TIER_CHECK_VERSION;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::Admin;
@@ -36,9 +35,7 @@ pub(crate) async fn compare(
     admin: &Admin,
     request: ComparisonRequest,
 ) -> Result<ComparisonState, ChangeError> {
-    let Some(state) = load(admin).await? else {
-        return Ok(ComparisonState::Finished(Vec::new()));
-    };
+    let state = load(admin).await?;
     let layout = admin.manager.layout().await?;
     let in_use = state.counts_in_use(&layout);
     let next = state.next_request();
@@ -59,12 +56,8 @@ pub(crate) async fn compare(
     Ok(ComparisonState::Pending(number))
 }
 
-/// Reads the records of the tiers; `None` while a metadata node may run a release that does not compare them.
-pub(crate) async fn load(admin: &Admin) -> Result<Option<TierState>, ChangeError> {
-    let meta = &admin.manager.meta;
-    if meta.apply_version().await? < TIER_CHECK_VERSION {
-        return Ok(None);
-    }
-    let records = WorkRecords::new(meta.clone());
-    Ok(Some(TierState::load(&records).await?))
+/// Reads the records of the tiers.
+pub(crate) async fn load(admin: &Admin) -> Result<TierState, ChangeError> {
+    let records = WorkRecords::new(admin.manager.meta.clone());
+    Ok(TierState::load(&records).await?)
 }

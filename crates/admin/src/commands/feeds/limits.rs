@@ -5,7 +5,6 @@ use cairn_admin_api::ChangeError;
 use cairn_admin_api::units::{Seconds, Size};
 use cairn_cluster_client::settings::BucketWithSettings;
 use cairn_s3::change_feed::{BYTES_MIN, RETENTION_LIMIT};
-use cairn_types::namespace::FEED_VERSION;
 use cairn_types::namespace::feed::{FeedId, FeedLimits, Stream};
 use cairn_types::settings::SettingChange;
 use serde::{Deserialize, Serialize};
@@ -78,7 +77,6 @@ impl FeedEdit {
 }
 
 pub(crate) async fn edit(admin: &Admin, edit: FeedEdit) -> Result<FeedStatus, ChangeError> {
-    admin.manager.require_format(FEED_VERSION).await?;
     edit.check()?;
     let name = bucket_name(&edit.bucket)?;
     for _ in 0..ATTEMPTS {

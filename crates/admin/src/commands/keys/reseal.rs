@@ -12,7 +12,7 @@ use cairn_cluster_client::MutateError;
 use cairn_keys::{KeyError, Keys, ResealedPage};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::key_names::{IDENTITY_KEY, key_name};
-use cairn_types::namespace::{ENCRYPTION_VERSION, Refusal};
+use cairn_types::namespace::Refusal;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::Admin;
@@ -57,7 +57,6 @@ pub struct Position {
 }
 
 pub(crate) async fn step(admin: &Admin, state: Resealing) -> Result<Resealing, ChangeError> {
-    admin.manager.require_format(ENCRYPTION_VERSION).await?;
     // No object has its data key sealed by this key.
     if state.name == IDENTITY_KEY {
         return Ok(state);

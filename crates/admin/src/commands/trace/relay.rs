@@ -171,7 +171,7 @@ async fn connect(
     filter: &TraceFilter,
 ) -> Result<Lines, String> {
     let connecting = async {
-        let console = monitor.inspector.console_at(locate(gateway).await?).await;
+        let console = monitor.inspector.console_at(locate(gateway).await?);
         let signer = &monitor.inspector.keys.root;
         let now = monitor.inspector.meta.clock().now();
         let request = peer::post(PROCESS_PATH, filter);

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use cairn_cluster_client::MutateError;
 use cairn_policy::CanonicalId;
 use cairn_policy::acl::Acl;
 use cairn_policy::authorization::{AllowReason, Decision};
@@ -11,7 +10,6 @@ use cairn_s3::code::Code;
 use cairn_s3::input::UploadInput;
 use cairn_s3::operations::Operation;
 use cairn_s3::route::Route;
-use cairn_types::namespace::{ANONYMOUS_OWNER_VERSION, Refusal};
 
 use super::BucketAccess;
 use crate::api_error::ApiError;
@@ -144,25 +142,13 @@ impl BucketAccess {
     /// Returns the owner to store for an upload without a signature: the anonymous one where a signed upload would
     /// belong to its writer. That only lets anonymous callers replace and delete the object by the permission `WRITE`.
     /// For everything else, the object belongs to the bucket's owner.
-    pub(super) async fn anonymous_owner(&self) -> Result<Option<CanonicalId>, ApiError> {
+    pub(super) fn anonymous_owner(&self) -> Option<CanonicalId> {
         let rules = self.rules();
         let anonymous = CanonicalId::anonymous();
         let canned = self.caller.canned_acl;
         let owner = rules
             .ownership
             .owner_of_new(Some(&anonymous), &rules.owner, canned);
-        if !owner.is_anonymous() {
-            return Ok(None);
-        }
-        let engine = &self.engine;
-        match engine
-            .buckets()
-            .require_format(ANONYMOUS_OWNER_VERSION)
-            .await
-        {
-            Ok(()) => Ok(Some(anonymous)),
-            Err(MutateError::Refused(Refusal::UpgradeIncomplete)) => Ok(None),
-            Err(error) => Err(error.into()),
-        }
+        owner.is_anonymous().then_some(anonymous)
     }
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_runtime::{ManualClock, SharedClock};
 use cairn_s3_client::{ByteStream, Client, Object, Part, Request, Response, Upload};
-use cairn_types::namespace::{ANNOUNCED_ID_VERSION, APPLY_VERSION};
 use cairn_types::time::Timestamp;
 use futures::TryStreamExt;
 use futures::future::join_all;
@@ -41,11 +40,11 @@ struct SlowResponse {
 }
 
 impl Store {
-    async fn start(format: u32) -> Self {
+    async fn start() -> Self {
         let clock = ManualClock::new(Timestamp::from_millis(1_700_000_000_000));
         let shared: SharedClock = clock.clone();
         let directory = tempfile::tempdir().unwrap();
-        let gateway = Arc::new(test_gateway::with_store(&shared, format, directory.path()).await);
+        let gateway = Arc::new(test_gateway::with_store(&shared, directory.path()).await);
         let store = Self {
             client: gateway.client(Caller::Root),
             gateway,
@@ -149,7 +148,7 @@ async fn finish(response: http::Response<ByteStream>) -> SlowResponse {
 
 #[tokio::test]
 async fn completion_that_writes_for_an_hour_succeeds_and_its_repetitions_name_its_version() {
-    let store = Store::start(APPLY_VERSION).await;
+    let store = Store::start().await;
     let target = Object::new("main", "joined");
     // Four slices are written at a time, so the fifth begins after the hour.
     let starts = [0, 1, 2, 3, 4];
@@ -177,7 +176,7 @@ async fn completion_that_writes_for_an_hour_succeeds_and_its_repetitions_name_it
 
 #[tokio::test]
 async fn slow_copy_names_the_version_that_it_becomes_or_fails() {
-    let store = Store::start(APPLY_VERSION).await;
+    let store = Store::start().await;
     let targets = [
         Object::new("enabled", "plain"),
         Object::new("suspended", "plain"),
@@ -215,23 +214,4 @@ async fn slow_copy_names_the_version_that_it_becomes_or_fails() {
         let missing = store.client.send(target.head()).await.unwrap_err();
         assert_eq!(missing.status(), Some(http::StatusCode::NOT_FOUND));
     }
-}
-
-#[tokio::test]
-async fn slow_copy_announces_no_id_until_all_metadata_nodes_can_store_it() {
-    let store = Store::start(ANNOUNCED_ID_VERSION - 1).await;
-    let target = Object::new("other", "copy");
-    store.create_bucket(target.bucket, "Enabled").await;
-
-    let copy = target.put().copy_source(SOURCE);
-    let responses = store.send_slowly([copy], async {}).await;
-
-    assert!(!responses[0].headers.contains_key(VERSION_ID));
-    let stored = store.send(target.head()).await;
-    assert!(
-        responses[0].body.contains("<ETag>"),
-        "{}",
-        responses[0].body
-    );
-    assert_eq!(responses[0].headers[EXPIRATION], stored.headers[EXPIRATION]);
 }

@@ -12,9 +12,9 @@ use cairn_engine::{CommittedPart, CopyFrom, Engine};
 use cairn_s3::input::UploadPartCopyInput;
 use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::etag::ETag;
+use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{PartContent, SharedKey, SharedPart, UploadInfo, UploadKey};
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::namespace::{PART_SHARING_VERSION, Refusal};
 use cairn_types::object::Content;
 use futures::FutureExt;
 
@@ -143,7 +143,7 @@ impl PartReference {
 /// Turns a refusal to share into `None`, after which the bytes are copied.
 pub(super) fn unless_unshareable<T>(result: Result<T, MutateError>) -> Result<Option<T>, ApiError> {
     match result {
-        Err(MutateError::Refused(Refusal::NotShareable | Refusal::UpgradeIncomplete)) => Ok(None),
+        Err(MutateError::Refused(Refusal::NotShareable)) => Ok(None),
         result => Ok(Some(result?)),
     }
 }
@@ -175,11 +175,6 @@ async fn source_part(
         return Ok(None);
     }
     let engine = context.engine();
-    match engine.buckets().require_format(PART_SHARING_VERSION).await {
-        Ok(()) => {}
-        Err(MutateError::Refused(Refusal::UpgradeIncomplete)) => return Ok(None),
-        Err(error) => return Err(error.into()),
-    }
     let uploads = engine.uploads();
     let rows = uploads.part_contents(&from.bucket, &source.key, *upload, number, 1);
     Ok(rows.await?.into_iter().find(|row| row.number == number))

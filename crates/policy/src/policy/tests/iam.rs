@@ -66,32 +66,28 @@ fn denial(principal: &str, key: &str) -> Policy {
 #[test]
 fn new_bucket_policy_names_only_principals_that_exist() {
     let bob = CanonicalId::parse("bob").unwrap();
-    for (principal, exists, format) in [
-        ("000000000000", true, 7),
-        ("arn:aws:iam:::root", true, 7),
-        ("arn:aws:iam:::user/bob", true, 1),
-        ("arn:aws:iam::000000000000:user/bob", true, 7),
-        ("arn:aws:iam:::user/eve", false, 1),
-        ("arn:aws:iam::111111111111:role/reader", true, 1),
-        ("arn:aws:sts::111111111111:federated-user/job", true, 1),
-        ("222222222222", false, 1),
+    for (principal, exists) in [
+        ("000000000000", true),
+        ("arn:aws:iam:::root", true),
+        ("arn:aws:iam:::user/bob", true),
+        ("arn:aws:iam::000000000000:user/bob", true),
+        ("arn:aws:iam:::user/eve", false),
+        ("arn:aws:iam::111111111111:role/reader", true),
+        ("arn:aws:sts::111111111111:federated-user/job", true),
+        ("222222222222", false),
     ] {
         let policy = denial(principal, "aws:userid");
         let checked = policy
             .check_principals_with([(&bob, "")], |arn| arn.account.as_str() == "111111111111");
-        assert_eq!(
-            (checked.is_ok(), policy.min_format()),
-            (exists, format),
-            "{principal}"
-        );
+        assert_eq!(checked.is_ok(), exists, "{principal}");
     }
 }
 
 #[test]
-fn keys_of_tags_and_sessions_need_the_format_of_iam() {
+fn keys_of_tags_and_sessions_are_supported() {
     for key in ["aws:PrincipalTag/a", "s3:BucketTag/a", "aws:tokenissuetime"] {
         let policy = denial("*", key);
-        assert_eq!((policy.check_keys(), policy.min_format()), (Ok(()), 7));
+        assert_eq!(policy.check_keys(), Ok(()));
     }
     for key in ["aws:PrincipalTag", "aws:PrincipalTag/", "aws:TagKeys/a"] {
         assert!(denial("*", key).check_keys().is_err(), "{key}");

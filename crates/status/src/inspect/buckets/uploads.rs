@@ -14,9 +14,6 @@ const NOTICEABLE_BYTES: u64 = 1 << 30;
 /// Number of buckets that the warning names.
 const NAMED_BUCKETS_MAX: usize = 3;
 
-/// First format whose processes report `aborts_uploads`.
-const REPORTING_FORMAT: u32 = 10;
-
 /// Warns if `uploads` take noticeable space on disks of `capacity_bytes`, and none of `meta_nodes` aborts them. The cure
 /// names the setting as one of `section`.
 pub(crate) fn check(
@@ -25,8 +22,7 @@ pub(crate) fn check(
     capacity_bytes: u64,
     section: &str,
 ) -> Option<Finding> {
-    let keeps_uploads =
-        |node: &ProcessReport| node.apply_version >= REPORTING_FORMAT && !node.aborts_uploads;
+    let keeps_uploads = |node: &ProcessReport| !node.aborts_uploads;
     let bytes: u64 = uploads.values().sum();
     let is_noticeable = bytes > NOTICEABLE_BYTES.min(capacity_bytes / 100);
     if !is_noticeable || !meta_nodes.iter().any(keeps_uploads) {
@@ -61,17 +57,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn warning_needs_noticeable_space_and_a_node_that_is_known_to_keep_uploads() {
-        for (bytes, capacity_bytes, apply_version, aborts_uploads, expected) in [
-            (2 << 30, 1 << 50, 10, false, true),
-            (2 << 20, 1 << 50, 10, false, false),
-            (2 << 20, 100 << 20, 10, false, true),
-            (2 << 30, 1 << 50, 10, true, false),
-            (2 << 30, 1 << 50, 9, false, false),
-            (0, 0, 10, false, false),
+    fn warning_needs_noticeable_space_and_a_node_that_keeps_uploads() {
+        for (bytes, capacity_bytes, aborts_uploads, expected) in [
+            (2 << 30, 1 << 50, false, true),
+            (2 << 20, 1 << 50, false, false),
+            (2 << 20, 100 << 20, false, true),
+            (2 << 30, 1 << 50, true, false),
+            (0, 0, false, false),
         ] {
             let node = ProcessReport {
-                apply_version,
                 aborts_uploads,
                 ..ProcessReport::default()
             };

@@ -3,7 +3,6 @@
 use cairn_admin_api::status::{EncryptionStatus, Finding, FindingKind};
 use cairn_cluster_client::reports::ProcessReport;
 use cairn_master_key::share_one_of;
-use cairn_types::namespace::ENCRYPTION_VERSION;
 
 use crate::inspect::processes::list::names_of;
 
@@ -12,17 +11,9 @@ const UNENCRYPTED: &str = "new objects may be stored unencrypted";
 
 /// Returns whether new objects are encrypted by default; `None` if no gateway runs. Warns if the gateways
 /// differ or cannot encrypt, which no operator intends.
-pub(crate) fn check(
-    format: u32,
-    gateways: &[ProcessReport],
-) -> Option<(EncryptionStatus, Option<Finding>)> {
+pub(crate) fn check(gateways: &[ProcessReport]) -> Option<(EncryptionStatus, Option<Finding>)> {
     let first = gateways.first()?;
-    let (reason, harm) = if format < ENCRYPTION_VERSION {
-        (
-            format!("metadata format {ENCRYPTION_VERSION} is not active yet"),
-            None,
-        )
-    } else if gateways.iter().all(|one| !one.is_encryption_enabled) {
+    let (reason, harm) = if gateways.iter().all(|one| !one.is_encryption_enabled) {
         ("encryption.enabled is false".to_owned(), None)
     } else if gateways.iter().all(|one| one.master_keys.is_empty()) {
         ("no gateway has a master key".to_owned(), Some(REFUSED))
@@ -62,21 +53,15 @@ mod tests {
 
     #[test]
     fn encryption_is_on_only_if_all_gateways_encrypt_and_only_mistakes_cause_a_warning() {
-        for (format, gateways, is_on, warns) in [
-            (
-                6,
-                [gateway(true, &[2, 1]), gateway(true, &[1])],
-                true,
-                false,
-            ),
-            (5, [gateway(true, &[1]), gateway(false, &[1])], false, false),
-            (6, [gateway(true, &[]), gateway(true, &[])], false, true),
-            (6, [gateway(false, &[1]), gateway(false, &[])], false, false),
-            (6, [gateway(true, &[1]), gateway(true, &[])], false, true),
-            (6, [gateway(true, &[1]), gateway(true, &[2])], false, true),
-            (6, [gateway(true, &[1]), gateway(false, &[1])], false, true),
+        for (gateways, is_on, warns) in [
+            ([gateway(true, &[2, 1]), gateway(true, &[1])], true, false),
+            ([gateway(true, &[]), gateway(true, &[])], false, true),
+            ([gateway(false, &[1]), gateway(false, &[])], false, false),
+            ([gateway(true, &[1]), gateway(true, &[])], false, true),
+            ([gateway(true, &[1]), gateway(true, &[2])], false, true),
+            ([gateway(true, &[1]), gateway(false, &[1])], false, true),
         ] {
-            let (status, finding) = check(format, &gateways).unwrap();
+            let (status, finding) = check(&gateways).unwrap();
             assert_eq!(
                 (status.is_on, finding.is_some()),
                 (is_on, warns),

@@ -35,7 +35,7 @@ pub(crate) async fn check(
                 return Some(false);
             }
             let address = console_of(&row.admin_address, &row.address).await?;
-            let console = inspector.console_at(address).await;
+            let console = inspector.console_at(address);
             let ping = peer::get(PING);
             let response = keys.root.send(&console, ping, now, RESPONSE_TIMEOUT).await;
             if response.is_ok() {

@@ -53,13 +53,11 @@ pub fn query_meta_nodes<'a>(
 /// Returns the operator's choice of voters; `None` if the root group does not respond in time.
 pub fn chosen_voters(meta: &MetaClient) -> BoxFuture<'_, Option<ChosenVoters>> {
     Box::pin(async move {
-        let reading = async {
-            if !meta.has_maintenance().await? {
-                return Ok(ChosenVoters::default());
-            }
-            WorkRecords::new(meta.clone()).chosen_voters().await
-        };
-        timeout(STATUS_TIMEOUT, reading).await.ok()?.ok()
+        let records = WorkRecords::new(meta.clone());
+        timeout(STATUS_TIMEOUT, records.chosen_voters())
+            .await
+            .ok()?
+            .ok()
     })
 }
 

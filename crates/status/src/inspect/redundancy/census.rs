@@ -39,13 +39,12 @@ pub(crate) struct Records {
     pub(crate) tiers: TierState,
 }
 
-/// Returns the coordinator's records, the history and the last restore; `None` if the root group has no leader, or a
-/// format without these records.
+/// Returns the coordinator's records, the history and the last restore; `None` if the root group has no leader.
 pub(crate) async fn read_records(
     meta: &MetaClient,
     is_root_led: bool,
 ) -> Result<Option<(Records, History, Option<RestoreState>)>, QueryError> {
-    if !is_root_led || !meta.has_maintenance().await? {
+    if !is_root_led {
         return Ok(None);
     }
     let records = WorkRecords::new(meta.clone());

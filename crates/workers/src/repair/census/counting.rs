@@ -9,7 +9,6 @@ use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{Buckets, QueryError};
 use cairn_runtime::Mutex;
 use cairn_types::id::{BlobId, PlacementGroupId};
-use cairn_types::namespace::DIGEST_VERSION;
 use futures::TryStreamExt;
 use futures::stream::FuturesUnordered;
 
@@ -50,7 +49,6 @@ pub(super) async fn finish(
     layout: &Layout,
     pass: &Mutex<Pass>,
 ) -> Result<Census, QueryError> {
-    let has_digests = term.meta.apply_version().await? >= DIGEST_VERSION;
     let collector = term.collector.filter(|_| pass.lock().collects());
     let round = match collector {
         Some(collector) => Some(collector.begin_round().await),
@@ -71,14 +69,14 @@ pub(super) async fn finish(
                 strays: BTreeSet::new(),
                 comparison_due: Duration::ZERO,
             };
-            running.push(count.run(has_digests));
+            running.push(count.run());
         }
     }
     running.try_collect::<()>().await?;
     let tally = pass.lock().tally().clone();
     // The record names only buckets with losses.
     let mut whole = Counts::default();
-    let totals = if has_digests && tally.is_whole() {
+    let totals = if tally.is_whole() {
         for &group in &layout.topology().data_groups {
             whole.add(&term.census.totals.read(term.meta, group).await?);
         }
@@ -98,15 +96,15 @@ pub(super) async fn finish(
 
 impl GroupCount<'_> {
     /// Adds the placement group to the pass, and gives the queue the work that the group needs.
-    async fn run(mut self, has_digests: bool) -> Result<(), QueryError> {
+    async fn run(mut self) -> Result<(), QueryError> {
         let term = self.term;
         let group = self.group;
         let epoch = || Some(term.topology.current().placement_group(group)?.epoch);
         let first_epoch = epoch();
         let mut running: Option<GroupScan> = None;
         loop {
-            let is_due = running.is_none() || (has_digests && self.is_comparison_due());
-            if is_due && self.compare(has_digests).await? {
+            let is_due = running.is_none() || self.is_comparison_due();
+            if is_due && self.compare().await? {
                 running = None;
             }
             let rows = self.pass.lock().rows(group);
@@ -151,7 +149,7 @@ impl GroupCount<'_> {
     }
 
     /// Compares the digests. Returns whether the result has replaced the group's counts and position.
-    async fn compare(&mut self, has_digests: bool) -> Result<bool, QueryError> {
+    async fn compare(&mut self) -> Result<bool, QueryError> {
         let term = self.term;
         let id = self.group;
         let layout = self.term.topology.current();
@@ -159,28 +157,27 @@ impl GroupCount<'_> {
             return Ok(false);
         };
         let started = term.now();
-        let mut result = Comparison::by_rows(id);
-        if has_digests {
-            let known = term
-                .census
-                .strays
-                .lock()
-                .get(&id)
-                .cloned()
-                .unwrap_or_default();
-            let collects = self.round.is_some();
-            let now = term.clock.now();
-            let compared = term
-                .surveyor
-                .compare(&layout, group, &known, collects, now)
-                .await?;
-            // Shards that seem lost may have moved meanwhile. A scan follows moves.
-            if compared.degraded.iter().all(BlobSurvey::is_in_place)
-                || term.topology.refresh().await?.placement_group(id) == Some(group)
-            {
-                result = compared;
-            }
-        }
+        let known = term
+            .census
+            .strays
+            .lock()
+            .get(&id)
+            .cloned()
+            .unwrap_or_default();
+        let collects = self.round.is_some();
+        let now = term.clock.now();
+        let compared = term
+            .surveyor
+            .compare(&layout, group, &known, collects, now)
+            .await?;
+        // Shards that seem lost may have moved meanwhile. A scan follows moves.
+        let is_current = compared.degraded.iter().all(BlobSurvey::is_in_place)
+            || term.topology.refresh().await?.placement_group(id) == Some(group);
+        let result = if is_current {
+            compared
+        } else {
+            Comparison::by_rows(id)
+        };
         let pause = term.since(started) * SCAN_PER_COMPARISON_TIME;
         self.comparison_due = term.now() + pause.min(MAX_COMPARISON_INTERVAL);
         if !self.pass.lock().is_improved_by(id, &result) {
