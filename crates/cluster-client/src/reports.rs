@@ -1,7 +1,7 @@
 //! Client for the reports with which running processes describe themselves.
 //!
-//! Each request goes to all metadata nodes at once, and is not retried. A node that is down or runs a release
-//! without reports does not respond, which is not an error.
+//! Each request goes to all metadata nodes at once, and is not retried. A node that is down does not
+//! respond, which is not an error.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt};
 use tonic::service::interceptor::InterceptedService;
-use tonic::{Code, Response, Status};
+use tonic::{Response, Status};
 
 use crate::meta::MetaClient;
 
@@ -57,7 +57,7 @@ pub struct ListedProcess {
     pub node: NodeId,
     /// Role of the process.
     pub role: Role,
-    /// `None` if the process runs a release that sends no reports.
+    /// `None` if the process has not reported lately.
     pub report: Option<ProcessReport>,
     /// Whether this is the process that has requested the list.
     pub is_caller: bool,
@@ -195,9 +195,7 @@ async fn response<T>(
     match result {
         Ok(response) => Some(response.into_inner()),
         Err(status) => {
-            if status.code() != Code::Unimplemented {
-                tracing::debug!(%status, "failed to call the report service of a metadata node");
-            }
+            tracing::debug!(%status, "failed to call the report service of a metadata node");
             None
         }
     }

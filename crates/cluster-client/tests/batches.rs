@@ -31,7 +31,6 @@ const LEADER: NodeId = NodeId::new(7);
 /// Node that replies to a query with the number of its group as the index.
 #[derive(Clone)]
 struct Node {
-    has_batches: bool,
     batches: Arc<AtomicU64>,
     metrics: Metrics,
 }
@@ -55,14 +54,13 @@ impl MetadataNode for Node {
 
     fn for_batch(&self) -> Option<Self> {
         self.batches.fetch_add(1, Ordering::SeqCst);
-        self.has_batches.then(|| self.clone())
+        Some(self.clone())
     }
 }
 
-async fn start(has_batches: bool) -> (BatchingClient, Node) {
+async fn start() -> (BatchingClient, Node) {
     let metrics = Metrics::new();
     let node = Node {
-        has_batches,
         batches: Arc::default(),
         metrics: metrics.clone(),
     };
@@ -103,7 +101,7 @@ fn counts(node: &Node) -> [u64; 2] {
 
 #[tokio::test]
 async fn only_concurrent_requests_share_calls() {
-    let (client, node) = start(true).await;
+    let (client, node) = start().await;
     query_groups(&client, 1).await;
     assert_eq!(counts(&node), [1, 0]);
     query_groups(&client, 100).await;
@@ -112,7 +110,7 @@ async fn only_concurrent_requests_share_calls() {
 
 #[tokio::test]
 async fn items_end_independently_of_each_other() {
-    let (client, node) = start(true).await;
+    let (client, node) = start().await;
     let mut hanging = [(); 2].map(|()| client.query(query(HANGING_GROUP), TIMEOUT));
     for request in &mut hanging {
         assert!(futures::poll!(request).is_pending());
@@ -136,7 +134,7 @@ async fn items_end_independently_of_each_other() {
 
 #[tokio::test]
 async fn batch_outlives_the_request_that_started_it() {
-    let (client, _) = start(true).await;
+    let (client, _) = start().await;
     let mut requests = [1, 2, 3].map(|group| client.query(query(group), TIMEOUT));
     for request in &mut requests {
         assert!(futures::poll!(request).is_pending());
@@ -144,12 +142,4 @@ async fn batch_outlives_the_request_that_started_it() {
     let [alone, first, second] = requests;
     drop((alone, first));
     assert_eq!(second.await.unwrap().get_ref().index, 3);
-}
-
-#[tokio::test]
-async fn node_of_an_earlier_release_gets_a_call_per_request() {
-    let (client, node) = start(false).await;
-    query_groups(&client, 10).await;
-    query_groups(&client, 10).await;
-    assert_eq!(counts(&node), [20, 1]);
 }

@@ -22,7 +22,7 @@ use cairn_rpc::socket::{Dialer, listen};
 use cairn_runtime::{Metrics, SystemClock, Tasks};
 use cairn_testkit::metadata_service::{self, MetadataNode, MetadataService, NodeReply};
 use cairn_testkit::topology::empty_topology;
-use cairn_types::account::{CanonicalId, IdentityPage};
+use cairn_types::account::CanonicalId;
 use cairn_types::cluster::{PlacementGroup, Topology};
 use cairn_types::etag::ETag;
 use cairn_types::id::{
@@ -30,8 +30,10 @@ use cairn_types::id::{
 };
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::{Counters, UploadKey};
-use cairn_types::namespace::identity::{IdentityVersion, RecordChange};
-use cairn_types::namespace::root::{BucketEntry, BucketState, ClusterInfo, KeyRange};
+use cairn_types::namespace::identity::{
+    AccountChanges, IdentityVersion, RecordChange, RecordChanges,
+};
+use cairn_types::namespace::root::{BucketEntry, BucketState, KeyRange};
 use cairn_types::namespace::{
     DataMutation, DataQuery, DataReply, DataView, Mutation, MutationRequest, Query, Refusal, Reply,
     RootReply, RootView, View,
@@ -140,6 +142,10 @@ impl MetadataNode for Node {
             (_, Query::Data(_)) => Ok(View::Data(DataView::FreedBlobs(Vec::new()))),
         };
         Ok(NodeReply { result, index: 43 })
+    }
+
+    fn for_batch(&self) -> Option<Self> {
+        Some(self.clone())
     }
 
     async fn status(&self) -> Result<Vec<GroupStatus>, Status> {
@@ -646,20 +652,17 @@ async fn pages_of_a_changing_topology_get_the_epoch_of_the_first() {
             ..topology()
         }
     };
-    // The second reply with all groups is that of an earlier release.
-    for last in [&[3, 4][..], &[1, 2, 3, 4]] {
-        let tasks = Tasks::new();
-        let ([node], client) = nodes::<1>(&tasks, LONG);
-        let topology = page(7, &[1, 2]);
-        let next = PlacementGroupId::new(3);
-        let views = [
-            RootView::TopologyPage { topology, next },
-            RootView::Topology(Some(page(8, last))),
-        ];
-        node.answer_next(views.map(|view| Answer::View(View::Root(view))));
-        let cache = TopologyCache::load(client).await.unwrap();
-        assert_eq!(cache.current().topology(), &page(7, &[1, 2, 3, 4]));
-    }
+    let tasks = Tasks::new();
+    let ([node], client) = nodes::<1>(&tasks, LONG);
+    let topology = page(7, &[1, 2]);
+    let next = PlacementGroupId::new(3);
+    let views = [
+        RootView::TopologyPage { topology, next },
+        RootView::Topology(Some(page(8, &[3, 4]))),
+    ];
+    node.answer_next(views.map(|view| Answer::View(View::Root(view))));
+    let cache = TopologyCache::load(client).await.unwrap();
+    assert_eq!(cache.current().topology(), &page(7, &[1, 2, 3, 4]));
 }
 
 #[tokio::test]
@@ -700,28 +703,21 @@ impl IdentitySnapshot for AccountsOnly {
 }
 
 #[tokio::test]
-async fn follower_polls_a_node_without_leases_and_shares_the_refreshes_for_unknown_keys() {
+async fn follower_shares_the_refreshes_for_unknown_keys() {
     let tasks = Tasks::on(tokio::runtime::Handle::current());
     let ([node], client) = nodes(&tasks, Duration::from_secs(10));
-    let format = RootView::Cluster(Some(ClusterInfo {
-        cluster: CLUSTER,
-        data_group_count: 1,
-        region: String::new(),
-        created: Timestamp::from_millis(0),
-        apply_version: 6,
-    }));
     for epoch in 2..20 {
-        let page = IdentityPage {
-            epoch: Epoch::new(epoch),
-            entries: Vec::new(),
+        let page = RecordChanges {
+            version: IdentityVersion {
+                accounts: Epoch::new(epoch),
+                ..IdentityVersion::default()
+            },
+            forgotten_through: Epoch::new(0),
+            changes: Vec::new(),
             truncated: false,
+            accounts: Some(AccountChanges::default()),
         };
-        let views = [
-            format.clone(),
-            RootView::Identities(Some(page)),
-            format.clone(),
-        ];
-        node.answer_next(views.map(|view| Answer::View(View::Root(view))));
+        node.answer_next([Answer::View(View::Root(RootView::IdentityChanges(page)))]);
     }
     let follower = IdentityFollower::new(client, AccountsOnly::default());
     follower.watch(&tasks);

@@ -173,7 +173,7 @@ impl Link {
     /// Returns the id that a version has at the destination, if it is known.
     pub(crate) fn remote_id(&self, version: VersionId, copy: Option<&CopyState>) -> Option<String> {
         if self.capabilities.is_native {
-            // A destination of an older release keeps no foreign id.
+            // The destination may not have kept the foreign id.
             return Some(version.with_foreign(None).to_string());
         }
         copy?.foreign_version.clone()

@@ -6,8 +6,6 @@
 mod client;
 mod server;
 
-use std::time::Duration;
-
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
 
@@ -17,9 +15,6 @@ pub use server::{BatchResponses, serve};
 
 /// Maximum number of items in a batch.
 const ITEMS_MAX: usize = 64;
-
-/// Time after which a node that lacks a method is tried again, because it may have been upgraded.
-pub(crate) const UPGRADE_INTERVAL: Duration = Duration::from_mins(1);
 
 fn to_failure(status: &Status) -> BatchFailure {
     let headers: &http::HeaderMap = status.metadata().as_ref();

@@ -4,7 +4,7 @@
 //! message, its field `data`, becomes a frame of the body as it is. The receiver shares that frame, or joins
 //! the frames that HTTP/2 has made of it in one buffer of the exact size.
 //!
-//! On the wire this is plain gRPC, so either side may use tonic instead, as earlier releases do.
+//! On the wire this is plain gRPC, so either side may use tonic instead.
 
 mod decode;
 mod encode;

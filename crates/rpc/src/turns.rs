@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use tonic::Code;
-
 use crate::channel::Channel;
 use crate::identity::CallerIdentity;
 use crate::proto::stop::GetTurnRequest;
@@ -17,10 +15,5 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 pub async fn get_turn(channel: Channel, caller: CallerIdentity) -> Option<GetTurnResponse> {
     let mut client = TurnsClient::with_interceptor(channel, caller);
     let response = tokio::time::timeout(RESPONSE_TIMEOUT, client.get_turn(GetTurnRequest {})).await;
-    match response.ok()? {
-        Ok(response) => Some(response.into_inner()),
-        // A node of an earlier release takes no turns. The default describes a serving node with gateways.
-        Err(status) if status.code() == Code::Unimplemented => Some(GetTurnResponse::default()),
-        Err(_) => None,
-    }
+    response.ok()?.ok().map(tonic::Response::into_inner)
 }

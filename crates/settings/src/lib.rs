@@ -5,7 +5,7 @@
 //!
 //! A setting that a file or a variable names is *pinned*: no command changes it. The leader copies the pins of an area
 //! into the record once all metadata nodes have the same. Until then the record holds. An area on which the nodes have
-//! never agreed, as during the upgrade from a release without the record, follows each node's own pins.
+//! never agreed follows each node's own pins.
 //!
 //! Only gateways use remotes and targets. Gateways come and go, so they cannot agree: a remote or target that is pinned
 //! applies to its own process, and stays out of the record.

@@ -16,7 +16,8 @@ use cairn_rpc::proto::meta::{
     WatchLogRequest, WatchLogResponse, mutate_response, query_response,
 };
 use cairn_runtime::{Metrics, Tasks};
-use cairn_types::id::GroupId;
+use cairn_types::id::{Epoch, GroupId};
+use cairn_types::namespace::identity::IdentityVersion;
 use cairn_types::namespace::{MutationRequest, Query, Refusal, Reply, View};
 use tonic::{Request, Response, Status};
 
@@ -66,8 +67,8 @@ pub struct NodeReply<T> {
     pub index: u64,
 }
 
-/// Adapter that lets `MetaServer` serve a fake node. RPCs without a corresponding method in `MetadataNode`
-/// fail as unimplemented.
+/// Adapter that lets `MetaServer` serve a fake node. It grants leases on identities at once. Other RPCs
+/// without a corresponding method in `MetadataNode` fail as unimplemented.
 #[derive(Debug)]
 pub struct MetadataService<N>(pub N);
 
@@ -135,7 +136,14 @@ impl<N: MetadataNode> Meta for MetadataService<N> {
         &self,
         _: Request<IdentityLease>,
     ) -> Result<Response<LeaseIdentitiesResponse>, Status> {
-        Err(unimplemented())
+        // No follower has this version, so each renewal reads the changes.
+        let version = IdentityVersion {
+            accounts: Epoch::new(u64::MAX),
+            ..IdentityVersion::default()
+        };
+        Ok(Response::new(LeaseIdentitiesResponse {
+            version: Some((&version).into()),
+        }))
     }
 
     async fn watch_identities(
@@ -149,7 +157,7 @@ impl<N: MetadataNode> Meta for MetadataService<N> {
         &self,
         _: Request<IdentityBarrierRequest>,
     ) -> Result<Response<IdentityBarrierResponse>, Status> {
-        Err(unimplemented())
+        Ok(Response::new(IdentityBarrierResponse { is_reached: true }))
     }
 
     async fn watch_feeds(

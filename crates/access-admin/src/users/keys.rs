@@ -23,7 +23,7 @@ pub struct NewKey {
     /// Secret that belongs to `access_key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_key: Option<String>,
-    /// Name and limits. A server of an earlier release refuses this field, and so creates no unlimited key.
+    /// Name and limits.
     #[serde(default, skip_serializing_if = "Terms::is_empty")]
     pub terms: Terms,
 }

@@ -37,11 +37,7 @@ impl ClusterManager {
     ) -> Result<T, ChangeError> {
         let request = serde_json::to_vec(call).map_err(ChangeError::refused)?;
         let calling = self.meta.call_hosted(kind, request.into(), CALL_TIMEOUT);
-        let Some(reply) = calling.await? else {
-            return Err(ChangeError::refused(
-                "the leader of group 0 runs a release without this request: finish the upgrade",
-            ));
-        };
+        let reply = calling.await?;
         serde_json::from_slice(&reply).unwrap_or_else(|error| {
             let reason = format!("the reply of the leader of group 0 is malformed: {error}");
             Err(ChangeError::Incomplete(reason))

@@ -2,8 +2,8 @@
 //!
 //! For each group that it follows, a process keeps one call of `WatchLog` open at the leader. The leader replies
 //! when it applies an entry or loses its majority. The group is *unchanged* only while that call is open. In every
-//! other case it counts as changed, so that its readers poll: under load, during elections, with a leader of an
-//! earlier release, and before [`MetaClient::watch_changes`].
+//! other case it counts as changed, so that its readers poll: under load, during elections,
+//! and before [`MetaClient::watch_changes`].
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock, Weak};

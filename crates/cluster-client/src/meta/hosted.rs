@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cairn_rpc::proto::meta::{HostedKind, HostedRequest};
 use cairn_types::id::GroupId;
 use futures::future::BoxFuture;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::nodes::with_timeout;
 use super::{MetaClient, MutateError, is_certainly_refused};
@@ -16,7 +16,7 @@ const ATTEMPTS_MAX: usize = 3;
 
 impl MetaClient {
     /// Sends a request to the service of this kind, and waits up to `timeout` for the reply. The request is served at
-    /// most once. Returns `None` if the leader runs a release without such calls.
+    /// most once.
     ///
     /// # Errors
     /// `Unavailable` if no leader has accepted the request, and `Unknown` if the reply is lost.
@@ -25,7 +25,7 @@ impl MetaClient {
         kind: HostedKind,
         content: Bytes,
         timeout: Duration,
-    ) -> BoxFuture<'_, Result<Option<Bytes>, MutateError>> {
+    ) -> BoxFuture<'_, Result<Bytes, MutateError>> {
         Box::pin(async move {
             let group = GroupId::ROOT;
             let kind = kind.into();
@@ -39,8 +39,7 @@ impl MetaClient {
                 let call = stub.call_hosted(with_timeout(message.clone(), timeout));
                 let reply = tokio::time::timeout(timeout, call).await;
                 match reply.unwrap_or_else(|_| Err(Status::deadline_exceeded("no reply in time"))) {
-                    Ok(response) => return Ok(Some(response.into_inner().content)),
-                    Err(status) if status.code() == Code::Unimplemented => return Ok(None),
+                    Ok(response) => return Ok(response.into_inner().content),
                     Err(status) if is_certainly_refused(&status) => {}
                     Err(status) => {
                         let reason = status.message().to_owned();

@@ -8,7 +8,7 @@ use cairn_runtime::phases::{self, Phase};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::identity::{IdentityVersion, LEASE_GRACE};
 use tokio::time::timeout;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 
 use super::attempts::Attempts;
 use super::{MetaClient, NodeStub, QueryError};
@@ -54,12 +54,12 @@ impl RegisteredLease {
 }
 
 impl MetaClient {
-    /// Starts or extends a lease. Returns `None` if the node runs a release without leases.
+    /// Starts or extends a lease.
     pub(crate) async fn renew_lease(
         &self,
         id: u64,
         published: IdentityVersion,
-    ) -> Result<Option<RegisteredLease>, QueryError> {
+    ) -> Result<RegisteredLease, QueryError> {
         let renew = |mut node: NodeStub, request| async move {
             let reply = node.lease_identities(request).await?;
             let version = reply.into_inner().version.map(Into::into);
@@ -80,7 +80,7 @@ impl MetaClient {
                     .call_leader(GroupId::ROOT, IdentityBarrierRequest {}, call)
                     .await
                 {
-                    Ok(Some(reply)) if !reply.is_reached => {}
+                    Ok(reply) if !reply.is_reached => {}
                     Ok(_) => return,
                     Err(_) => std::future::pending().await,
                 }
@@ -90,7 +90,7 @@ impl MetaClient {
         let _ = timeout(LEASE_GRACE, reached).await;
     }
 
-    /// Retries a call like a query. Returns `None` if a node does not implement the call.
+    /// Retries a call like a query.
     pub(super) async fn call_leader<
         M: Clone,
         T,
@@ -100,16 +100,15 @@ impl MetaClient {
         group: GroupId,
         message: M,
         call: impl Fn(NodeStub, Request<M>) -> F,
-    ) -> Result<Option<T>, QueryError> {
+    ) -> Result<T, QueryError> {
         let _waiting = phases::wait(Phase::Metadata);
         let mut attempts = Attempts::new(&self.shared, group, self.deadline);
         while let Some(attempt) = attempts.next().await {
             match attempt.call(message.clone(), &call).await {
                 Ok(response) => {
                     attempts.record_reply();
-                    return Ok(Some(response.into_inner()));
+                    return Ok(response.into_inner());
                 }
-                Err(status) if status.code() == Code::Unimplemented => return Ok(None),
                 Err(status) => attempts.record_failure(status),
             }
         }

@@ -62,7 +62,6 @@ impl MetaClient {
         message: TakeTokensRequest,
     ) -> Result<TakeTokensResponse, QueryError> {
         let call = |mut node: NodeStub, request| async move { node.take_tokens(request).await };
-        let reply = self.call_leader(GroupId::ROOT, message, call).await?;
-        reply.ok_or_else(|| QueryError::malformed(&"the node has no rate limits"))
+        self.call_leader(GroupId::ROOT, message, call).await
     }
 }

@@ -26,7 +26,7 @@ const VOTES_GRACE: Duration = Duration::from_millis(100);
 /// Timeout of a call for votes.
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Time without calls to a node after one has failed, for example because the node runs an earlier release.
+/// Time without calls to a node after one has failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum number of reads that wait for the next call to a node. Further reads do without that node's vote.

@@ -26,7 +26,7 @@ impl MetaClient {
         // An attempt that a deadline cuts short would count as a failure of the leader.
         let client = self.with_deadline(Duration::MAX);
         let call = |mut node: NodeStub, request| async move { node.watch_feeds(request).await };
-        while let Ok(Some(reply)) = client.call_leader(group, message, call).await {
+        while let Ok(reply) = client.call_leader(group, message, call).await {
             if reply.is_exceeded {
                 return;
             }

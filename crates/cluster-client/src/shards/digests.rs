@@ -20,7 +20,7 @@ impl ShardClient {
     /// be read. Returns no entries while the disk builds its digests; the next call continues that.
     ///
     /// # Errors
-    /// When the disk did not reply, or its node runs a release without digests.
+    /// When the disk did not reply.
     pub fn digests<'a>(
         &'a self,
         disk: DiskId,

@@ -240,15 +240,12 @@ impl From<Status> for AddDiskError {
     fn from(status: Status) -> Self {
         match status.code() {
             Code::FailedPrecondition => Self::Refused(status.message().to_owned()),
-            Code::Unimplemented => {
-                Self::Refused("its release is too old for this request".to_owned())
-            }
             _ => Self::Unknown(status.message().to_owned()),
         }
     }
 }
 
-/// Returns the health in a summary. A node of an earlier release reports only whether a disk is in service.
+/// Returns the health in a summary.
 pub(super) fn health_of(summary: &proto::DiskSummary) -> DiskHealth {
     match summary.health() {
         proto::DiskHealth::Unspecified if summary.in_service => DiskHealth::In,

@@ -116,7 +116,7 @@ impl ShardClient {
     }
 
     /// Like `read_shard`, for background work. The disk charges the read to the budget of repair, and the caller
-    /// must wait for [`Frames::pause`]. Nodes of earlier releases demand no pause.
+    /// must wait for [`Frames::pause`].
     ///
     /// # Errors
     /// See `read_shard`.

@@ -123,7 +123,7 @@ impl ShardClient {
     }
 
     /// Like `rebuild_shard` for each order. Orders for one disk that fit into a batch take one call, one sweep of
-    /// each source and one sync. Other orders, and those for a node of an earlier release, are sent one by one.
+    /// each source and one sync. Other orders are sent one by one.
     pub fn rebuild_shards<'a>(
         &'a self,
         orders: &'a [Rebuild],
@@ -237,7 +237,7 @@ impl ShardClient {
     /// shards with other numbers. A crash of the disk's node may bring them back.
     ///
     /// # Errors
-    /// As for `drop_placement_group`, and if the node is of an earlier release.
+    /// As for `drop_placement_group`.
     pub fn drop_misplaced_shards(
         &self,
         disk: DiskId,

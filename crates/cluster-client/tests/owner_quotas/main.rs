@@ -10,7 +10,7 @@ mod cluster;
 use std::time::Duration;
 
 use cairn_catalog::{audit, restore_root, restore_shares, stored_buckets};
-use cairn_cluster_client::{Accounts, Buckets, MutateError, Objects, Quotas};
+use cairn_cluster_client::{Buckets, MutateError, Objects, Quotas};
 use cairn_testkit::topology::meta_node;
 use cairn_types::account::{Account, CanonicalId};
 use cairn_types::etag::ETag;
@@ -82,8 +82,8 @@ impl Owner {
     }
 
     async fn change_account(&self, change: AccountMutation) {
-        let accounts = Accounts::new(self.buckets.meta().clone());
-        accounts.change(change).await.unwrap();
+        let change = cairn_types::namespace::RootMutation::Account(change);
+        self.buckets.meta().mutate_root(change).await.unwrap();
     }
 
     async fn create(&self, bucket: u64) -> Result<(), MutateError> {

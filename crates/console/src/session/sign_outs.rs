@@ -1,6 +1,6 @@
 //! Revocations of sessions, which gateways share through work records of the root group.
 //!
-//! Before format 11, work records have no compare-and-swap, so no record is ever changed. A sign-out reads all records,
+//! No record is ever changed, so concurrent writers need no retries. A sign-out reads all records,
 //! stores their union with its own revocation under a new name, and only then deletes those that it has read.
 //! Concurrent sign-outs leave one record each, which the next one merges.
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_erasure::frame::{ShardRoot, frame_hashes, verify_frames};
 use cairn_erasure::{FRAME_LEN, HASH_LEN};
-use cairn_rpc::bulk::ReadResponses;
+use cairn_rpc::bulk::{ReadResponses, serve_reads};
 use cairn_rpc::proto::storage::storage_server::Storage;
 use cairn_rpc::proto::storage::{
     AdvanceEpochRequest, AdvanceEpochResponse, Cell, DescribeRequest, DescribeResponse,
@@ -373,9 +373,13 @@ impl Storage for Disks {
 
     async fn read_shards(
         &self,
-        _: Request<Streaming<ReadShardRequest>>,
+        call: Request<Streaming<ReadShardRequest>>,
     ) -> Result<Response<ReadResponses>, Status> {
-        Err(Status::unimplemented("as in earlier releases"))
+        let disks = self.clone();
+        Ok(Response::new(serve_reads(call, move |request| {
+            let disks = disks.clone();
+            async move { Ok(disks.read_shard(Request::new(request)).await?.into_inner()) }
+        })))
     }
 
     async fn remove_blobs(

@@ -179,8 +179,7 @@ impl IdentityService {
         if let Some(signer) = cached.filter(|signer| self.is_unchanged(&directory, signer)) {
             return Ok(signer);
         }
-        // A failure is not final: a process of an earlier release adds keys without a barrier, and the secret
-        // may be sealed under a master key that has just been removed.
+        // A failure is not final: the secret may be sealed under a master key that has just been removed.
         if let Ok(signer) = self.load(&directory, access_key, token.as_ref()).await {
             return Ok(signer);
         }

@@ -47,7 +47,7 @@ use crate::skew::ClockSkew;
 use crate::space::PeerRooms;
 use crate::state::SnapshotData;
 use commits::{AppendRequest, AppendRequests};
-use pipeline::{AppendWindow, Appended, Follower};
+use pipeline::{AppendWindow, CallResult, Follower};
 use snapshots::SnapshotTransfers;
 
 pub(crate) use pacing::Pacing;
@@ -191,7 +191,7 @@ impl Peers {
     }
 
     /// Makes a member of a group delay its new proposals, until the future is dropped or the hold expires. Has no
-    /// effect if the member cannot be reached or runs an earlier release, and has no timeout of its own.
+    /// effect if the member cannot be reached , and has no timeout of its own.
     pub(crate) async fn hold_proposals(&self, group: GroupId, node: NodeId) {
         if let Ok(mut client) = self.client(Purpose::Messages, group.get(), node.get())
             && let Err(status) = client.hold_proposals(HoldProposalsRequest {}).await
@@ -417,11 +417,7 @@ struct TimedMember<'a> {
 }
 
 impl<'a> Follower<'a> for TimedMember<'a> {
-    fn append(
-        &self,
-        request: AppendRequest,
-        is_pipelined: bool,
-    ) -> BoxFuture<'a, Result<Appended, RpcError>> {
+    fn append(&self, request: AppendRequest, is_pipelined: bool) -> BoxFuture<'a, CallResult> {
         Box::pin(
             self.network
                 .append(request, is_pipelined, self.option.clone()),
@@ -442,24 +438,19 @@ impl MemberNetwork {
         request: AppendRequest,
         is_pipelined: bool,
         option: RPCOption,
-    ) -> Result<Appended, RpcError> {
+    ) -> CallResult {
         let peers = &self.peers;
         let group = self.group;
         let target = self.target;
-        let unpipelined = |response| Appended {
-            response,
-            accepts_pipelining: false,
-        };
         if peers.shared.assumed_voters.contains(group, target) {
-            return Ok(unpipelined(Ok(request.last_log_id())));
+            return Ok(Ok(request.last_log_id()));
         }
         if is_pipelined {
             self.appends.pipelined.inc();
         } else if request.entries.is_empty() {
             return peers
                 .send_heartbeat((group, target), &request, option.soft_ttl())
-                .await
-                .map(unpipelined);
+                .await;
         }
         let mut message = messages::append_request(group, &request);
         message.is_pipelined = is_pipelined;
@@ -476,11 +467,7 @@ impl MemberNetwork {
             .shared
             .response((group, target), timeout, call)
             .await?;
-        Ok(Appended {
-            accepts_pipelining: response.accepts_pipelining,
-            response: messages::read_append_response(response, &request)
-                .map_err(|error| malformed(&error))?,
-        })
+        messages::read_append_response(response, &request).map_err(|error| malformed(&error))
     }
 }
 
@@ -492,7 +479,7 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, RpcError> {
-        Ok(self.append(request, false, option).await?.response)
+        self.append(request, false, option).await
     }
 
     fn stream_append<S>(

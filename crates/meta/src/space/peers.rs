@@ -9,7 +9,6 @@ use tonic::metadata::MetadataMap;
 use super::Room;
 
 /// Header with the available bytes, the reserve, the floor, and 1 for a crowded disk or else 0, separated by commas.
-/// Earlier releases send and read only the first three.
 const HEADER: &str = "cairn-disk-room";
 
 /// Age after which a report no longer counts, so that a stopped node does not block writes.
@@ -20,7 +19,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct PeerRooms(Mutex<HashMap<u64, (Room, Duration)>>);
 
 impl PeerRooms {
-    /// Records the report in a response of `node`. Older releases send none.
+    /// Records the report in a response of `node`.
     pub(crate) fn observe(&self, node: u64, metadata: &MetadataMap, now: Duration) {
         if let Some(room) = Room::read(metadata) {
             let mut reports = self.0.lock();
@@ -63,7 +62,7 @@ impl Room {
             available: next()?,
             reserve: next()?,
             floor: next()?,
-            is_crowded: next() == Some(1),
+            is_crowded: next()? == 1,
         })
     }
 }
@@ -89,13 +88,5 @@ mod tests {
         assert_eq!(rooms.get(1, REPORT_TIMEOUT), Some(room));
         assert_eq!(rooms.get(1, REPORT_TIMEOUT * 2), None);
         assert!(rooms.is_crowded(1) && !rooms.is_crowded(2));
-    }
-
-    #[test]
-    fn report_of_an_earlier_release_is_not_crowded() {
-        let mut metadata = MetadataMap::new();
-        metadata.insert(HEADER, "7,8,4".parse().unwrap());
-        let room = Room::read(&metadata).unwrap();
-        assert!(room.is_full() && !room.is_crowded);
     }
 }

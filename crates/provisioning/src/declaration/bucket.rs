@@ -29,11 +29,10 @@ pub struct BucketSpec {
     pub tags: Option<Vec<(String, String)>>,
     /// Limits that replace the current ones.
     pub quota: Option<QuotaLimits>,
-    /// Website configuration that replaces the current one. Servers of earlier releases reject this field.
+    /// Website configuration that replaces the current one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub website: Option<WebsiteSpec>,
-    /// Rules that replace all lifecycle rules. An empty list removes them. Servers of earlier releases reject this
-    /// field.
+    /// Rules that replace all lifecycle rules. An empty list removes them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expiry: Option<Vec<ExpiryRule>>,
 }

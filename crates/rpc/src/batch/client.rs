@@ -4,16 +4,15 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_runtime::{Mutex, timer_now};
+use cairn_runtime::Mutex;
 use futures::future::BoxFuture;
 use prost::Message;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 use tonic::service::interceptor::InterceptedService;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 
-use super::{ITEMS_MAX, UPGRADE_INTERVAL, from_failure};
+use super::{ITEMS_MAX, from_failure};
 use crate::channel::Channel;
 use crate::identity::CallerIdentity;
 use crate::proto::meta::meta_client::MetaClient;
@@ -38,8 +37,6 @@ pub struct BatchingClient {
     /// Counter to which each request in flight holds a reference.
     in_flight: Arc<()>,
     newest: Mutex<Weak<Batch>>,
-    /// Time at which the node last rejected a batch as unimplemented.
-    unsupported_at: Mutex<Option<Instant>>,
 }
 
 /// Batch that its requests own together. Its call is cancelled when the last of them is dropped.
@@ -57,7 +54,6 @@ impl BatchingClient {
             is_in_process,
             in_flight: Arc::default(),
             newest: Mutex::default(),
-            unsupported_at: Mutex::default(),
         }
     }
 
@@ -100,7 +96,7 @@ impl BatchingClient {
         })
     }
 
-    /// Returns the encoded response, or `None` if the request has not been served and needs a call of its own.
+    /// Returns the encoded response, or `None` if the request needs a call of its own.
     async fn send_in_batch<Q: Message>(
         &self,
         message: &Q,
@@ -117,23 +113,14 @@ impl BatchingClient {
         };
         let (sender, result) = oneshot::channel();
         let _batch = self.add((item, sender));
-        match result.await {
-            Ok(Err(status)) if status.code() == Code::Unimplemented => {
-                *self.unsupported_at.lock() = Some(timer_now());
-                None
-            }
-            Ok(result) => Some(result),
-            Err(_) => Some(Err(Status::unknown("the batch ended without a response"))),
-        }
+        let ended = |_| Err(Status::unknown("the batch ended without a response"));
+        Some(result.await.unwrap_or_else(ended))
     }
 
     fn is_batching(&self) -> bool {
         // Two references are those of the client and of the current request.
         let has_others = Arc::strong_count(&self.in_flight) > 2;
-        let unsupported_at = *self.unsupported_at.lock();
-        has_others
-            && !self.is_in_process
-            && unsupported_at.is_none_or(|at| timer_now() > at + UPGRADE_INTERVAL)
+        has_others && !self.is_in_process
     }
 
     /// Adds an item to the newest batch, or starts another batch if that one is full or sent.

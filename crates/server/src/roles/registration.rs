@@ -74,8 +74,7 @@ pub(super) async fn check_storage(
     dialer: &Dialer,
     node: &StorageNode,
 ) -> Result<()> {
-    // Storage nodes do not serve each other. Those of earlier releases do not mark that refusal either, so
-    // without TLS this process identifies itself as a gateway.
+    // Storage nodes do not serve each other. Without TLS, this process therefore identifies itself as a gateway.
     let role = if dialer.has_tls() {
         Role::Storage
     } else {

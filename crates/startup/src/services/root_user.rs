@@ -84,7 +84,6 @@ fn denial(error: &S3Error) -> ErrorResponse {
         Code::InvalidAccessKeyId | Code::SignatureDoesNotMatch => ErrorCode::WrongKey,
         _ => ErrorCode::AccessDenied,
     };
-    // Processes of earlier releases compare the name of S3's code, with which this text begins.
     ErrorResponse::new(code, error.to_string())
 }
 

@@ -67,7 +67,7 @@ fn check_deliveries(view: &AlertsView) -> impl Iterator<Item = Finding> {
     })
 }
 
-/// Warns about each node that would send to other destinations than the present sender, as one of an earlier release or
+/// Warns about each node that would send to other destinations than the present sender, as one
 /// with another secret file may.
 fn check_agreement<'a>(
     sender: &str,

@@ -1,13 +1,12 @@
 //! Rebuilds many shards of one stripe each: one sweep of each source, and one sync of the target.
 //!
 //! Only the first choice of sources is read in batches. A cell that does not arrive that way, because it is
-//! damaged or its node runs an earlier release, is obtained as for a single shard.
+//! damaged , is obtained as for a single shard.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 
-use cairn_cluster_client::ShardErrorKind;
 use cairn_cluster_client::shards::{Rebuilt, RequestedCell, SOURCE_CELLS_LEN_MAX, SourceCell};
 use cairn_erasure::ShardRoot;
 use cairn_runtime::{Tasks, timer_now};
@@ -172,14 +171,8 @@ impl Repair {
                 .await
                 .map_err(|error| error.to_string()),
             (DiskAccess::Remote, Some(peers)) => {
-                match peers
-                    .read_source_cells(read.disk, &read.cells, share_percent)
-                    .await
-                {
-                    // The node runs an earlier release.
-                    Err(error) if error.kind == ShardErrorKind::Malformed => Ok(Vec::new()),
-                    result => result.map_err(|error| error.to_string()),
-                }
+                let cells = peers.read_source_cells(read.disk, &read.cells, share_percent);
+                cells.await.map_err(|error| error.to_string())
             }
             (DiskAccess::Remote, None) | (DiskAccess::Closed(_), _) => Ok(Vec::new()),
         }

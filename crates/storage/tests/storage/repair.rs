@@ -29,7 +29,6 @@ use crate::compute::files;
 use crate::peers::client;
 use crate::service::messages;
 use crate::shard::{TestShard, blob};
-use batches::Without;
 
 const GROUP: PlacementGroupId = PlacementGroupId::new(1);
 const CELL_LEN: u32 = 4096;
@@ -104,11 +103,6 @@ impl Coded {
 
 impl Cluster {
     fn start() -> Self {
-        Self::start_without(&[])
-    }
-
-    /// Starts nodes that lack the calls with these names, like those of an earlier release.
-    fn start_without(unknown_calls: &'static [&'static str]) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let tasks = Tasks::new();
         let metrics = Metrics::new();
@@ -128,8 +122,8 @@ impl Cluster {
             let repair = Repair::new(Some(client(&nodes, &connectors)), share, &metrics);
             let router = Services::new(&metrics)
                 .add_service(storage.service())
-                .add_service(Without(unknown_calls, storage.repair_service(repair)))
-                .add_service(Without(unknown_calls, storage.peer_service()));
+                .add_service(storage.repair_service(repair))
+                .add_service(storage.peer_service());
             tasks.spawn("serve", async move {
                 router.serve(incoming).await;
             });

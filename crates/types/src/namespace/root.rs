@@ -257,14 +257,14 @@ impl BucketEntry {
 /// Request that reads the root group's state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RootQuery {
-    /// Returns the topology, or `None` if its epoch still equals `known`. Earlier releases send this query; its
+    /// Returns the topology, or `None` if its epoch still equals `known`. Its
     /// reply can exceed the size of a message.
     Topology {
         /// Epoch of the caller's copy; 0 if it has none.
         known: Epoch,
     },
     /// Like `Topology`, with a limited number of placement groups and only their moves. The last page is a
-    /// `RootView::Topology`. A node of an earlier release replies with all groups, also those before `from`.
+    /// `RootView::Topology`.
     TopologyPage {
         /// Epoch of the caller's copy. Pass 0 if it has none, and for every page after the first.
         known: Epoch,

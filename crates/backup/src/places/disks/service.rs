@@ -10,7 +10,6 @@ use cairn_rpc::bytes::from_u128;
 use cairn_rpc::proto::backup::pieces_client::PiecesClient;
 use cairn_rpc::server::MAX_PIECE_MESSAGE_LEN;
 use cairn_types::id::DiskId;
-use tonic::Code;
 
 /// Protobuf messages for the pieces of the backup.
 pub(crate) use cairn_rpc::proto::backup::{PieceReply, PieceRequest, piece_request::Action};
@@ -79,9 +78,6 @@ impl Disks for ShardClient {
         };
         match tokio::time::timeout(timeout, stub.access(request)).await? {
             Ok(reply) => Ok(reply.into_inner()),
-            Err(status) if status.code() == Code::Unimplemented => {
-                Err(io::Error::other("its node has an earlier release"))
-            }
             Err(status) => Err(io::Error::other(status.message())),
         }
     }

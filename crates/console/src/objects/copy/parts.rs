@@ -8,9 +8,6 @@ use super::Job;
 use super::object::Fingerprint;
 
 /// Multipart upload that copies an object over several steps.
-///
-/// During an upgrade, the next step may reach a gateway of an earlier release. Such a gateway neither reads nor writes
-/// the fields that have a default: it numbers the parts from 1, and divides the object evenly.
 #[derive(Serialize, Deserialize)]
 pub(super) struct PartCopy {
     /// Key of the source.
@@ -21,12 +18,9 @@ pub(super) struct PartCopy {
     upload: String,
     etags: Vec<String>,
     /// Number and checksum of each part in `etags`.
-    #[serde(default)]
     details: Vec<(u16, Option<String>)>,
     /// Name of the algorithm of the parts' checksums.
-    #[serde(default)]
     algorithm: Option<String>,
-    #[serde(default)]
     keeps_layout: bool,
 }
 
@@ -57,14 +51,11 @@ impl PartCopy {
 
     pub(super) fn progress(&self) -> CopyProgress {
         let algorithm = self.algorithm.as_deref().and_then(ChecksumAlgorithm::parse);
-        let mut details = self.details.iter().cloned();
-        let parts = self.etags.iter().zip(1..).map(|(etag, position)| {
-            let (number, checksum) = details.next().unwrap_or((position, None));
-            Part {
-                number,
-                etag: etag.clone(),
-                checksum: algorithm.zip(checksum),
-            }
+        let parts = self.etags.iter().zip(self.details.iter().cloned());
+        let parts = parts.map(|(etag, (number, checksum))| Part {
+            number,
+            etag: etag.clone(),
+            checksum: algorithm.zip(checksum),
         });
         CopyProgress {
             upload: self.upload.clone(),
@@ -93,21 +84,13 @@ impl PartCopy {
 mod tests {
     use super::*;
 
-    const OF_EARLIER_RELEASE: &str = r#"{"key":"k","len":9,"copied_len":6,
-        "original":{"etag":"e","attributes":"a"},"upload":"u","etags":["x","y"]}"#;
-
-    #[test]
-    fn state_of_an_earlier_release_continues_with_even_parts() {
-        let state: PartCopy = serde_json::from_str(OF_EARLIER_RELEASE).unwrap();
-        let progress = state.progress();
-        let numbers: Vec<_> = progress.parts.iter().map(|part| part.number).collect();
-        assert_eq!(numbers, [1, 2]);
-        assert!(!progress.keeps_layout);
-    }
+    const STATE: &str = r#"{"key":"k","len":9,"copied_len":6,
+        "original":{"etag":"e","attributes":"a"},"upload":"u","etags":["x","y"],
+        "details":[[1,null],[2,null]],"algorithm":null,"keeps_layout":false}"#;
 
     #[test]
     fn state_keeps_numbers_and_checksums() {
-        let state: PartCopy = serde_json::from_str(OF_EARLIER_RELEASE).unwrap();
+        let state: PartCopy = serde_json::from_str(STATE).unwrap();
         let mut progress = state.progress();
         progress.keeps_layout = true;
         progress.checksum = Some(ChecksumAlgorithm::Sha256);

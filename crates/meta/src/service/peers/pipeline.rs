@@ -1,8 +1,8 @@
 //! Keeps several appends to one follower in flight.
 //!
 //! Each append is a call of its own, so calls can overtake each other. A follower holds back an append that is marked
-//! as pipelined until it has the entries before it. Earlier releases do not, so an append overlaps with others only
-//! after a response has announced the ability. Raft's safety depends on no order: the worst case is a conflict.
+//! as pipelined until it has the entries before it.
+//! Raft's safety depends on no order: the worst case is a conflict.
 
 use std::time::Duration;
 
@@ -27,20 +27,10 @@ const CALLS_MAX: usize = 64;
 /// Connection from a leader to one follower.
 pub(super) trait Follower<'a>: Send + Sync + 'a {
     /// Sends one request. `is_pipelined` is set if earlier ones have no response yet.
-    fn append(
-        &self,
-        request: AppendRequest,
-        is_pipelined: bool,
-    ) -> BoxFuture<'a, Result<Appended, RpcError>>;
+    fn append(&self, request: AppendRequest, is_pipelined: bool) -> BoxFuture<'a, CallResult>;
 
     /// Waits until the leader can send an entry after `sent`. Cancel safe.
     fn wait_for_entry_after(&self, sent: Option<LogId>) -> BoxFuture<'a, ()>;
-}
-
-/// Response of a follower.
-pub(super) struct Appended {
-    pub(super) response: AppendResult<TypeConfig>,
-    pub(super) accepts_pipelining: bool,
 }
 
 /// Limit on the bytes in flight, which the last append may exceed. It grows while it is used and the responses are
@@ -80,8 +70,8 @@ struct SentAppend {
     at: RaftInstant,
 }
 
-type EndedCall = (SentAppend, Duration, Result<Appended, RpcError>);
-type CallResult = Result<AppendResult<TypeConfig>, RpcError>;
+type EndedCall = (SentAppend, Duration, CallResult);
+pub(super) type CallResult = Result<AppendResult<TypeConfig>, RpcError>;
 
 struct Pipeline<'a, F> {
     follower: F,
@@ -89,7 +79,8 @@ struct Pipeline<'a, F> {
     calls: FuturesOrdered<BoxFuture<'a, EndedCall>>,
     newest: Option<SentAppend>,
     in_flight_len: usize,
-    accepts_pipelining: bool,
+    /// Whether the follower has responded. Until then, appends do not overlap.
+    has_response: bool,
     window: AppendWindow,
     spacing: Spacing,
 }
@@ -108,7 +99,7 @@ pub(super) fn send<'a>(
         calls: FuturesOrdered::new(),
         newest: None,
         in_flight_len: 0,
-        accepts_pipelining: false,
+        has_response: false,
         window,
         spacing: Spacing::default(),
     };
@@ -123,24 +114,24 @@ impl<'a, F: Follower<'a>> Pipeline<'a, F> {
     /// Returns the next result, and whether the follower has accepted the whole append.
     async fn next_result(&mut self) -> Option<(CallResult, bool)> {
         let (sent, latency, result) = self.next_response().await?;
-        let appended = match result {
-            Ok(appended) => appended,
+        let response = match result {
+            Ok(response) => response,
             Err(error) => return Some((Err(error), false)),
         };
-        self.accepts_pipelining |= appended.accepts_pipelining;
+        self.has_response = true;
         if sent.entries > 0 {
             self.spacing.record(latency, sent.entries);
             self.window.record(latency, sent.len, self.in_flight_len);
         }
         self.in_flight_len -= sent.len;
-        let is_complete = match &appended.response {
+        let is_complete = match &response {
             Ok(matching) => *matching == sent.last,
             // The append has overtaken another. openraft would conclude that the follower has lost entries. After
             // the end of the stream, it sends everything again that has no result.
             Err(AppendError::Conflict { .. }) if sent.is_pipelined => return None,
             Err(_) => false,
         };
-        Some((Ok(appended.response), is_complete))
+        Some((Ok(response), is_complete))
     }
 
     /// Sends requests until the oldest call ends. Returns `None` when no request and no call is left.
@@ -175,9 +166,7 @@ impl<'a, F: Follower<'a>> Pipeline<'a, F> {
     /// Returns the newest append and the pause after it; `None` if the next append must wait for a response.
     fn next_overlap(&self) -> Option<(SentAppend, Duration)> {
         let has_room = self.in_flight_len < self.window.len && self.calls.len() < CALLS_MAX;
-        let newest = self
-            .newest
-            .filter(|_| self.accepts_pipelining && has_room)?;
+        let newest = self.newest.filter(|_| self.has_response && has_room)?;
         if newest.len >= LARGE_APPEND_LEN {
             return Some((newest, Duration::ZERO));
         }

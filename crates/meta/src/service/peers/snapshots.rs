@@ -10,7 +10,7 @@ use openraft::error::{NetworkError, StreamingError};
 use openraft::raft::SnapshotResponse;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Code, Response, Status};
+use tonic::{Response, Status};
 
 use super::{Client, Peers, Purpose, REDIAL_INTERVAL, RpcError, SharedPeers, failed, malformed};
 use crate::consensus::{TypeConfig, Vote};
@@ -122,15 +122,7 @@ impl Peers {
     /// Returns the last key of the snapshot that a node has; empty if it has none.
     async fn position(&self, node: u64, header: &SnapshotHeader) -> Result<Bytes, RpcError> {
         let mut client = self.client(Purpose::Snapshots, header.group, node)?;
-        let call = async {
-            match client.snapshot_position(header.to_proto()).await {
-                // A release with metadata format 8 or older keeps nothing of a broken stream.
-                Err(status) if status.code() == Code::Unimplemented => {
-                    Ok(Response::new(raft::SnapshotPositionResponse::default()))
-                }
-                result => result,
-            }
-        };
+        let call = client.snapshot_position(header.to_proto());
         let response = self
             .shared
             .response((header.group, node), POSITION_TIMEOUT, call);

@@ -75,7 +75,7 @@ impl Raft for StalledReceiver {
         &self,
         _: Request<raft::SnapshotHeader>,
     ) -> Result<Response<raft::SnapshotPositionResponse>, Status> {
-        Err(Status::unimplemented("as in an earlier release"))
+        Ok(Response::new(raft::SnapshotPositionResponse::default()))
     }
 
     async fn transfer_leader(

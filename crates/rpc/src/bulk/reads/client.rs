@@ -3,16 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::{Mutex, timer_now};
+use cairn_runtime::Mutex;
 use futures::future::BoxFuture;
 use futures::{Stream, TryStreamExt, stream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use super::READS_MAX;
-use crate::batch::UPGRADE_INTERVAL;
 use crate::bulk::{self, READ_SHARDS};
 use crate::channel::Channel;
 use crate::identity::CallerIdentity;
@@ -27,8 +25,6 @@ type ReadResult = Result<ReadShardResponse, Status>;
 pub struct SharedReads {
     route: (Channel, CallerIdentity),
     newest: Mutex<Option<Arc<Call>>>,
-    /// Time at which the node last rejected a call as unimplemented.
-    unsupported_at: Mutex<Option<Instant>>,
 }
 
 /// Call that is cancelled once it is no longer the newest and none of its reads waits any more.
@@ -61,7 +57,6 @@ impl SharedReads {
         Self {
             route,
             newest: Mutex::default(),
-            unsupported_at: Mutex::default(),
         }
     }
 
@@ -72,10 +67,6 @@ impl SharedReads {
     /// read, which then needs a call of its own.
     pub fn read<'a>(&'a self, request: &'a ReadShardRequest) -> BoxFuture<'a, Option<ReadResult>> {
         Box::pin(async move {
-            let unsupported_at = *self.unsupported_at.lock();
-            if unsupported_at.is_some_and(|at| timer_now() <= at + UPGRADE_INTERVAL) {
-                return None;
-            }
             let (call, result) = self.add(request);
             let mut waiting = WaitingRead {
                 reads: self,
@@ -84,13 +75,7 @@ impl SharedReads {
             };
             let result = result.await;
             waiting.has_result = true;
-            match result.ok()? {
-                Err(status) if status.code() == Code::Unimplemented => {
-                    *self.unsupported_at.lock() = Some(timer_now());
-                    None
-                }
-                result => Some(result),
-            }
+            result.ok()
         })
     }
 

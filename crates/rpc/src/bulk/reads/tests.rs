@@ -192,15 +192,6 @@ async fn abandoned_read_cancels_its_call_after_the_other_reads() {
 }
 
 #[tokio::test]
-async fn node_of_an_earlier_release_is_not_tried_for_each_read() {
-    let node = Node::start(Some(Code::Unimplemented)).await;
-    for stripe in 0..3 {
-        assert_eq!(node.read(stripe).await, None);
-    }
-    assert_eq!(node.call_count(), 1);
-}
-
-#[tokio::test]
 async fn failure_of_a_call_reaches_its_reads_and_the_next_read_calls_again() {
     let node = Node::start(Some(Code::Unavailable)).await;
     for call_count in 1..=2 {

@@ -1,4 +1,4 @@
-//! Tests against tokio-rustls, which earlier releases use.
+//! Tests against tokio-rustls.
 
 use std::sync::Arc;
 

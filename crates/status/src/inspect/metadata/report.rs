@@ -36,7 +36,7 @@ pub struct MetaNodeReport {
     pub(crate) full_backup: Option<BackupView>,
     /// `None` if the node did not report its alerts, as while it starts.
     pub alerts: Option<AlertsView>,
-    /// `None` if the node did not report its view of the store's settings, as earlier releases do not.
+    /// `None` if the node did not report its view of the store's settings.
     pub(crate) settings: Option<SettingsView>,
     /// `None` if the node did not report a scrub.
     pub scrub: Option<MetaScrubStatus>,

@@ -10,7 +10,7 @@ pub(crate) const ROW_BYTES: u64 = 1024;
 /// Bytes of rows for the largest inline object, with the default of `engine.inline_limit_bytes`.
 pub(crate) const INLINE_ROW_BYTES: u64 = 16 * 1024 + ROW_BYTES;
 
-/// Returns the use and the room of a node's rows; `None` if the node runs an earlier release.
+/// Returns the use and the room of a node's rows; `None` if the node did not report them.
 pub(crate) fn of_disk(disk: &MetaDisk) -> Option<MetaRows> {
     let rows = disk.rows?;
     let room_bytes = rows.room_bytes;

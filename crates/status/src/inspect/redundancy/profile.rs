@@ -17,7 +17,7 @@ pub enum ProfileOrigin {
 }
 
 impl ProfileOrigin {
-    /// Reads the reports of the metadata nodes; `None` if there are none, or one is from an earlier release.
+    /// Reads the reports of the metadata nodes; `None` if there are none, or one lacks the flag.
     pub fn of(meta_nodes: &[ProcessReport]) -> Option<Self> {
         let flags = meta_nodes.iter().map(|node| node.has_fixed_profile);
         let flags: Vec<bool> = flags.collect::<Option<_>>()?;

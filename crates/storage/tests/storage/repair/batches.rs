@@ -1,45 +1,11 @@
 //! Rebuilds of many small shards with one call.
 
-use std::task::{Context, Poll};
-
 use cairn_cluster_client::ShardErrorKind;
 use cairn_cluster_client::shards::{Rebuild, Rebuilt, RequestedCell};
 use futures::future::join_all;
-use tonic::codegen::Service;
-use tonic::codegen::http::{Request, Uri};
-use tonic::server::NamedService;
 
 use super::{Cluster, Coded, SPARE};
 use crate::shard::{TestShard, blob};
-
-/// Service that lacks the calls with these names.
-#[derive(Clone)]
-pub(super) struct Without<S>(pub(super) &'static [&'static str], pub(super) S);
-
-impl<S: NamedService> NamedService for Without<S> {
-    const NAME: &'static str = S::NAME;
-}
-
-impl<B, S: Service<Request<B>>> Service<Request<B>> for Without<S> {
-    type Response = S::Response;
-    type Error = S::Error;
-    type Future = S::Future;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.1.poll_ready(context)
-    }
-
-    fn call(&mut self, mut request: Request<B>) -> S::Future {
-        if self
-            .0
-            .iter()
-            .any(|name| request.uri().path().ends_with(name))
-        {
-            *request.uri_mut() = Uri::from_static("/unknown");
-        }
-        self.1.call(request)
-    }
-}
 
 impl Cluster {
     /// Stores narrow blobs without their shard on the spare disk, which has each cell index in turn.
@@ -101,21 +67,6 @@ async fn batch_takes_one_call_for_each_source_and_one_sync() {
     let again = cluster.client.rebuild_shards(&orders).await;
     assert_eq!(again, vec![Ok(Rebuilt::default()); 60]);
     cluster.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn targets_and_sources_of_an_earlier_release_get_single_calls() {
-    let cases: [(&[&str], _); 2] = [
-        (&["RebuildShards", "ReadSourceCells"], [1, 6, 0, 9]),
-        (&["ReadSourceCells"], [1, 0, 4, 9]),
-    ];
-    for (unknown_calls, calls) in cases {
-        let cluster = Cluster::start_without(unknown_calls);
-        let (blobs, orders) = cluster.store_narrow(6).await;
-        cluster.assert_rebuilds(&blobs, &orders).await;
-        assert_eq!(cluster.calls(), calls);
-        cluster.stop().await;
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

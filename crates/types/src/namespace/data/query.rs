@@ -40,7 +40,7 @@ pub enum DataQuery {
         version: Option<NamedVersion>,
     },
     /// Like `Object`, and fills `ObjectVersion::first_parts` with the first page of the parts that have the requested
-    /// bytes. Nodes of earlier releases treat it as `Object`.
+    /// bytes.
     ObjectWithParts {
         /// Bucket of the object.
         bucket: BucketId,

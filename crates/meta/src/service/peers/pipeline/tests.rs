@@ -10,7 +10,7 @@ use openraft::entry::RaftEntry;
 use openraft::impls::leader_id_adv::LeaderId;
 use openraft::raft::AppendError;
 
-use super::{AppendRequest, AppendWindow, Appended, Follower, LARGE_APPEND_LEN, RpcError, send};
+use super::{AppendRequest, AppendWindow, CallResult, Follower, LARGE_APPEND_LEN, RpcError, send};
 use crate::consensus::{Entry, LogId, Proposal, Vote};
 use crate::service::peers::unreachable;
 
@@ -28,17 +28,12 @@ type Response = Result<Reply, RpcError>;
 /// Follower whose latency in milliseconds and response depend on the index of an append's last entry.
 struct FarFollower {
     respond: fn(u64) -> (u64, Response),
-    accepts_pipelining: bool,
     /// Number of appends in flight, and its highest value.
     calls: Mutex<(usize, usize)>,
 }
 
 impl<'a> Follower<'a> for &'a FarFollower {
-    fn append(
-        &self,
-        request: AppendRequest,
-        is_pipelined: bool,
-    ) -> BoxFuture<'a, Result<Appended, RpcError>> {
+    fn append(&self, request: AppendRequest, is_pipelined: bool) -> BoxFuture<'a, CallResult> {
         let last = request.last_log_id();
         let (latency_ms, response) = (self.respond)(last.unwrap().index);
         let mut calls = self.calls.lock();
@@ -56,10 +51,7 @@ impl<'a> Follower<'a> for &'a FarFollower {
                 }),
                 Reply::HigherVote => Err(AppendError::HigherVote(Vote::new(2, 2))),
             };
-            Ok(Appended {
-                response,
-                accepts_pipelining: follower.accepts_pipelining,
-            })
+            Ok(response)
         })
     }
 
@@ -72,7 +64,6 @@ impl FarFollower {
     fn new(respond: fn(u64) -> (u64, Response)) -> Self {
         Self {
             respond,
-            accepts_pipelining: true,
             calls: Mutex::default(),
         }
     }
@@ -126,16 +117,6 @@ async fn appends_overlap_and_reordered_responses_are_reported_in_order() {
     let follower = FarFollower::new(|index| success(24 - index % 3 * 3));
     assert_eq!(follower.results(appends(100, 10)).await, all(100));
     assert!(follower.peak() >= 10, "{}", follower.peak());
-}
-
-#[tokio::test(start_paused = true)]
-async fn follower_of_an_earlier_release_gets_one_append_at_a_time() {
-    let follower = FarFollower {
-        accepts_pipelining: false,
-        ..FarFollower::new(|_| success(20))
-    };
-    assert_eq!(follower.results(appends(9, LARGE_APPEND_LEN)).await, all(9));
-    assert_eq!(follower.peak(), 1);
 }
 
 #[tokio::test(start_paused = true)]
