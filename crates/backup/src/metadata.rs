@@ -103,8 +103,7 @@ async fn discard_unused(disks: Arc<DiskStore>, blobs: Blobs) {
     );
     job.repeat((disks, blobs), |(disks, blobs), _| {
         Box::pin(async move {
-            let backup = blobs.backup().await?;
-            if backup.is_none_or(|backup| !backup.is_on_disks && backup.verified_ms > 0) {
+            if blobs.backup().await?.is_none() {
                 disks.discard().await?;
             }
             Ok(Outcome::Done)
