@@ -9,7 +9,7 @@ use cairn_types::account::{
 };
 use cairn_types::id::{Epoch, GroupId};
 use cairn_types::namespace::identity::{AccountChanges, IdentityTransaction, IdentityVersion};
-use cairn_types::namespace::{RootMutation, RootQuery, RootReply, RootView};
+use cairn_types::namespace::{AccountMutation, RootMutation, RootQuery, RootReply, RootView};
 use futures::future::BoxFuture;
 
 use crate::meta::{MetaClient, MutateError, QueryError};
@@ -116,6 +116,15 @@ impl Accounts {
             let fetched = fetch_newer(&self.meta, NO_EPOCH).await?;
             fetched.ok_or_else(QueryError::unexpected_view)
         })
+    }
+
+    /// Changes an account or access key.
+    ///
+    /// # Errors
+    /// `Refused` with `Refusal::Account`; see also `MetaClient::mutate`.
+    pub async fn change(&self, change: AccountMutation) -> Result<(), MutateError> {
+        let change = RootMutation::Account(change);
+        self.meta.mutate_root(change).await.map(drop)
     }
 
     /// Applies a transaction, and returns the version after it. Gateways may lack the change until a `barrier`.
