@@ -32,8 +32,8 @@ class Buckets(unittest.TestCase):
         settings = {"endpoint": self.minio.endpoint, "ca_file": self.minio.certificate, "access_key": USER}
         settings |= {"secret_key_file": self.minio.write("secret", PASSWORD)} | changes
         variables = {"CAIRN_BACKUP_RETENTION": "1s"}
-        for section in ("BACKUP", "TIERS_COLD"):
-            settings["url"] = f"s3://{self.bucket}/{section}"
+        for section, place in (("BACKUP", "DESTINATION"), ("TIERS_COLD", "URL")):
+            variables[f"CAIRN_{section}_{place}"] = f"s3://{self.bucket}/{section}"
             variables |= {f"CAIRN_{section}_{key.upper()}": value for key, value in settings.items()}
         home = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.cairn = self.enterContext(DevServer(home, variables=variables))
