@@ -79,7 +79,7 @@ impl PointReader {
     }
 
     /// Returns those of the ids of remote copies that versions of a group refer to.
-    pub(super) async fn referenced_copies(
+    pub(crate) async fn referenced_copies(
         &self,
         group: GroupId,
         copies: Vec<u128>,
