@@ -101,7 +101,7 @@ impl SharedPlaces {
 
     /// Checks regularly that the backup's place has the mark of the leader, and reports the reason if not. Runs
     /// forever.
-    pub(crate) async fn watch_backup_as_follower(&self, report: impl Fn(Option<String>)) {
+    pub(crate) async fn watch_backup_as_follower(&self, report: impl Fn(Option<String>) + Send) {
         match &self.backup {
             Some(place) => place.follow(self.backup_directory.is_some(), report).await,
             None => std::future::pending().await,
