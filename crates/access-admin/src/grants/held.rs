@@ -101,7 +101,7 @@ mod tests {
     use crate::grants::BucketFolder;
 
     #[test]
-    fn grants_of_an_unfinished_upgrade_stay_in_a_policy_that_can_be_edited() {
+    fn grants_in_a_stored_policy_are_listed_and_can_be_removed() {
         let entries_of = |folders: &[(&str, Level)]| -> Vec<Entry> {
             let entry = |(folder, level): &(&str, Level)| Entry::by_name("photos", folder, *level);
             folders.iter().map(entry).collect()
@@ -112,10 +112,9 @@ mod tests {
             ("日本/", Level::Read),
         ]);
         let mut permissions = Permissions::default();
-        for entry in &all {
-            add(&mut permissions, entry).unwrap();
-        }
-        assert!(permissions.grants.is_empty());
+        let mut inline = permissions.inline();
+        inline.insert(POLICY_NAME.to_owned(), policy_with(&all));
+        permissions.set_inline(&inline);
         assert_eq!(entries(&permissions), all);
         let scope = Scope::Within(BucketFolder::new("photos", "a*${?}").unwrap());
         assert_eq!(take(&mut permissions, &scope), all[1..2]);

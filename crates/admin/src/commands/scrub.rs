@@ -182,7 +182,7 @@ pub(crate) async fn show(admin: &Admin) -> Result<ScrubStatus, ChangeError> {
         requested_ms: controls.scrub_requested.map(Timestamp::as_millis),
         disks,
         metadata: scrub::all(&metadata),
-        tiers: of_tiers.map_or_else(Vec::new, |state| tier_scrubs(&state, &layout)),
+        tiers: tier_scrubs(&of_tiers, &layout),
     })
 }
 
