@@ -2,7 +2,7 @@
 
 use cairn_admin_api::ChangeError;
 use cairn_runtime::random;
-use cairn_types::account::{AccessKeyId, Account, CanonicalId, EmailAddress};
+use cairn_types::account::{AccessKeyId, Account, EmailAddress};
 use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
