@@ -19,6 +19,7 @@ use crate::places::disks::DiskStore;
 const DISCARD_INTERVAL: Duration = Duration::from_hours(1);
 
 /// Values from the section `[backup]`.
+#[derive(Debug, Clone, Copy)]
 pub struct MetadataSettings {
     /// Whether the backup is made. That needs disks and a master key.
     pub is_on: bool,

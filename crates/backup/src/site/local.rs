@@ -31,10 +31,6 @@ pub struct LocalNode {
 }
 
 impl LocalMetadata {
-    pub(crate) fn is_in_cluster(&self) -> bool {
-        matches!(self, Self::Node(_))
-    }
-
     pub(crate) fn nodes(&self) -> Vec<LocalNode> {
         match self {
             Self::Node(node) => vec![node.clone()],
