@@ -23,6 +23,7 @@ use cairn_startup::gateway::websites;
 use cairn_startup::gateway::{GatewayParts, trusted_proxies};
 use cairn_startup::keys::cluster_keys::check_key_owners;
 use cairn_startup::keys::master_key::Secrets;
+use cairn_startup::services::Services;
 use cairn_startup::settings;
 use cairn_startup::store_settings;
 use cairn_startup::system::open_files::{self, ReservedFiles, TooFewFiles};
@@ -148,10 +149,7 @@ async fn open(
     let adjusting = limit.clone().follow(clients.clone());
     tasks.spawn_essential("share out connections", adjusting);
     let services = process.services(cluster, &clients, Some(&federation));
-    let too_old = || Readiness::NotReady(NotReadyReason::FormatTooOld);
-    process
-        .wait_for_format(super::Role::Gateway, &services, too_old)
-        .await;
+    wait_for_format(process, &services).await;
     let identities = services.identities.clone();
     load_keys(&clients, &identities).await;
     let replaces_lost = process.config.cluster.replace_lost_master_key;
@@ -196,6 +194,14 @@ async fn open(
     );
     await_restore(process, &clients).await;
     Ok((gateway, readiness(process, clients, identities)))
+}
+
+/// Waits until the metadata format is new enough to serve S3. The gateway is not ready meanwhile.
+async fn wait_for_format(process: &Process, services: &Services) {
+    let too_old = || Readiness::NotReady(NotReadyReason::FormatTooOld);
+    process
+        .wait_for_format(super::Role::Gateway, services, too_old)
+        .await;
 }
 
 /// Waits until a restore of the cluster has written all objects.
