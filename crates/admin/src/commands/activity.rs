@@ -43,7 +43,7 @@ pub struct Activity {
     /// Whether one process runs all roles, so that its name means nothing to people.
     #[serde(default)]
     pub is_one_server: bool,
-    /// Periodic jobs of each process, in the order of their names. Earlier releases report none.
+    /// Periodic jobs of each process, in the order of their names.
     #[serde(default)]
     pub jobs: Vec<Reported<JobStatus>>,
 }
