@@ -11,6 +11,7 @@ use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_runtime::{Mutex, Tasks, timer_now};
@@ -19,14 +20,14 @@ use h2::{Ping, PingPong, Reason};
 use http::header::{CONTENT_LENGTH, TRANSFER_ENCODING};
 use http::{HeaderValue, Method, Request};
 use http_body::{Body, Frame, SizeHint};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::Gateway;
 use crate::body_drain::DrainedBody;
 use crate::faults::Disconnect;
-use crate::listen::{HEAD_TIMEOUT, MAX_HEAD_LEN, ShutdownSignal};
+use crate::listen::{ConnectionUse, DRAIN_LEN_MAX, HEAD_TIMEOUT, MAX_HEAD_LEN, ShutdownSignal};
 use crate::proxies::ConnectionSource;
 use crate::request_body::UnreadFlag;
 use crate::response_body::{ResponseBody, StreamError};
@@ -45,6 +46,18 @@ const MAX_STREAMS: u32 = 100;
 
 /// Size in bytes of a response's send buffer. It empties into the socket, so it need not grow with the delay.
 const SEND_BUFFER: usize = 256 * 1024;
+
+/// Pause before a ping that confirms the receipt of responses, so that a busy connection needs few.
+const RECEIPT_DELAY: Duration = Duration::from_millis(250);
+
+/// Way in which the protocol has ended.
+#[derive(Debug, PartialEq, Eq)]
+enum End {
+    /// All responses are written, or the client has closed the connection.
+    Orderly,
+    /// The client is silent, or has stopped reading.
+    TimedOut,
+}
 
 /// Requests in progress on a connection, and the responses that it is sending.
 #[derive(Debug, Default)]
@@ -158,9 +171,10 @@ impl Body for WatchedBody {
 /// closes the connection if it stays idle for `HEAD_TIMEOUT`, as with HTTP/1.1, or if the client stops
 /// reading a response.
 pub(crate) async fn drive<S>(
-    stream: S,
+    mut stream: S,
     gateway: Arc<Gateway>,
     source: ConnectionSource,
+    requests: &ConnectionUse,
     tasks: &Tasks,
     shutdown: ShutdownSignal,
 ) -> Result<(), h2::Error>
@@ -198,7 +212,20 @@ where
             }
         });
     };
-    accept_requests(stream, windows, &activity, shutdown, start).await
+    let end = accept_requests(&mut stream, windows, &activity, requests, shutdown, start).await?;
+    if end == End::Orderly && requests.is_delivering() {
+        await_close(stream).await;
+    }
+    Ok(())
+}
+
+/// Discards what the client sends while it reads the last responses. On a closed socket, that would cause a reset,
+/// which discards their end.
+async fn await_close(stream: impl AsyncRead + Unpin) {
+    let mut rest = stream.take(DRAIN_LEN_MAX as u64);
+    let mut sink = tokio::io::sink();
+    // After an error or the timeout, there is nothing else to do for the client.
+    let _ = tokio::time::timeout(PROGRESS_TIMEOUT, tokio::io::copy(&mut rest, &mut sink)).await;
 }
 
 /// Runs the protocol, and calls `start` for each request.
@@ -206,16 +233,17 @@ async fn accept_requests(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     mut windows: Windows,
     activity: &ConnectionActivity,
+    requests: &ConnectionUse,
     mut shutdown: ShutdownSignal,
     mut start: impl FnMut(Request<ReceivedBody>, SendResponse<Bytes>),
-) -> Result<(), h2::Error> {
+) -> Result<End, h2::Error> {
     let handshake = settings(&windows).handshake(stream);
     let Ok(connection) = tokio::time::timeout(HEAD_TIMEOUT, handshake).await else {
-        return Ok(());
+        return Ok(End::TimedOut);
     };
     let mut connection = connection?;
     let pings = connection.ping_pong().expect("this is the first call");
-    let mut silence = pin!(ping_until_silent(pings, activity));
+    let mut silence = pin!(ping_until_silent(pings, activity, requests));
     let mut checks = tokio::time::interval_at(timer_now() + HEAD_TIMEOUT, HEAD_TIMEOUT);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut is_closing = false;
@@ -230,12 +258,12 @@ async fn accept_requests(
                 pin!(connection.accept()).poll(cx)
             }) => {
                 let Some((request, reply)) = accepted.transpose()? else {
-                    return Ok(());
+                    return Ok(End::Orderly);
                 };
                 start(ReceivedBody::of_request(request, &activity.uploads), reply);
                 continue;
             }
-            () = &mut silence => return Ok(()),
+            () = &mut silence => return Ok(End::TimedOut),
             _ = shutdown.changed(), if !is_closing => {}
             () = activity.last_response.notified(), if !is_closing => {}
             _ = checks.tick() => {
@@ -245,7 +273,7 @@ async fn accept_requests(
                 last_idle_count = idle_count;
                 idle_checks += u32::from(is_closing && was_idle);
                 if activity.is_stalled() || idle_checks * HEAD_TIMEOUT > PROGRESS_TIMEOUT {
-                    return Ok(());
+                    return Ok(End::TimedOut);
                 }
                 let wastes_memory = windows.check_waste(&activity.uploads);
                 if is_closing || !(was_idle || wastes_memory) {
@@ -272,24 +300,42 @@ fn settings(windows: &Windows) -> h2::server::Builder {
     builder
 }
 
-/// Measures the round trip now and after each `HEAD_TIMEOUT`. Returns once the client has sent neither the reply nor
-/// a part of a request for that long.
-async fn ping_until_silent(mut pings: PingPong, activity: &ConnectionActivity) {
+/// Pings the client now, after each `HEAD_TIMEOUT`, and after long responses. The reply measures the round trip, and
+/// confirms the responses. Returns once the client is silent.
+async fn ping_until_silent(
+    mut pings: PingPong,
+    activity: &ConnectionActivity,
+    requests: &ConnectionUse,
+) {
     loop {
         let sent_at = timer_now();
-        let mut pong = pin!(pings.ping(Ping::opaque()));
-        let mut received_count = activity.received_count();
-        while tokio::time::timeout(HEAD_TIMEOUT, &mut pong).await.is_err() {
-            // The reply may wait behind the bytes of an upload.
-            let earlier_count = std::mem::replace(&mut received_count, activity.received_count());
-            if received_count == earlier_count {
-                return;
-            }
+        tokio::select! {
+            // A ping fails only together with its connection, which reports the error.
+            _ = requests.confirm_by(pings.ping(Ping::opaque())) => {}
+            () = await_silence(activity, requests) => return,
         }
-        // A ping fails only together with its connection, which reports the error.
         let round_trip = timer_now().saturating_duration_since(sent_at);
         activity.uploads.record_round_trip(round_trip);
+        if tokio::time::timeout(HEAD_TIMEOUT, requests.receipt_needed())
+            .await
+            .is_ok()
+        {
+            tokio::time::sleep(RECEIPT_DELAY).await;
+        }
+    }
+}
+
+/// Returns once nothing has explained a missing reply for `HEAD_TIMEOUT`. The reply may wait behind an upload, and the
+/// ping behind a download.
+async fn await_silence(activity: &ConnectionActivity, requests: &ConnectionUse) {
+    loop {
+        let received_count = activity.received_count();
         tokio::time::sleep(HEAD_TIMEOUT).await;
+        requests.expire_receipt();
+        let is_sending = requests.is_delivering() || !activity.responses().is_empty();
+        if !is_sending && activity.received_count() == received_count {
+            return;
+        }
     }
 }
 

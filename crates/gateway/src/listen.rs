@@ -29,7 +29,6 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch;
-use tokio_io_timeout::TimeoutStream;
 use tokio_rustls::server::TlsStream;
 
 use crate::body_drain::DrainedBody;
@@ -56,10 +55,6 @@ const MAX_HEADERS: usize = 200;
 /// Maximum wait for the next request head, also between requests. S3 closes idle connections after about the
 /// same time.
 pub(crate) const HEAD_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// Timeout for a client that has stopped reading a response altogether. Clients that still read, but too
-/// slowly, are disconnected by `SlowReaderGuard`.
-const WRITE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Pause after a failed `accept` (for example, no file descriptors are left), so that the loop does not spin.
 const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -229,7 +224,7 @@ struct Accepted {
 pub(crate) type ShutdownSignal = watch::Receiver<()>;
 
 /// Client socket whose writes fail if the client reads too slowly.
-type Socket = Lookahead<SlowReaderGuard<Pin<Box<TimeoutStream<TcpStream>>>>>;
+type Socket = Lookahead<SlowReaderGuard<TcpStream>>;
 
 async fn accept_all(
     listener: TcpListener,
@@ -360,13 +355,14 @@ impl ConnectionServer {
         let source = source.on_listener(self.kind, Arc::clone(&self.requests));
         let is_flushed = &AtomicBool::new(false);
         let stream = FlushWatch { stream, is_flushed };
+        let requests = &*self.requests;
         if is_http_2 {
             let gateway = Arc::clone(&self.gateway);
-            let protocol = pin!(http2::drive(stream, gateway, source, &self.tasks, shutdown));
-            Ok(report_flushes(protocol, is_flushed, &self.requests).await?)
+            let protocol = http2::drive(stream, gateway, source, requests, &self.tasks, shutdown);
+            Ok(report_flushes(pin!(protocol), is_flushed, requests, is_http_2).await?)
         } else {
             let protocol = pin!(self.serve_http_1(stream, &source, shutdown));
-            Ok(report_flushes(protocol, is_flushed, &self.requests).await?)
+            Ok(report_flushes(protocol, is_flushed, requests, is_http_2).await?)
         }
     }
 
@@ -427,9 +423,7 @@ fn guarded_socket(stream: TcpStream) -> Socket {
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "failed to set TCP_NODELAY");
     }
-    let mut stream = TimeoutStream::new(stream);
-    stream.set_write_timeout(Some(WRITE_TIMEOUT));
-    Lookahead::new(SlowReaderGuard::new(Box::pin(stream)))
+    Lookahead::new(SlowReaderGuard::new(stream))
 }
 
 /// Waits for `opening`, which reads the first bytes of a connection, within the timeout for a request head.

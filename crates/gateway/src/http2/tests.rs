@@ -1,11 +1,9 @@
 //! Connections over a simulated distance, in paused time.
 
-use std::time::Duration;
-
 use h2::client::SendRequest;
 use http::Response;
 use http_body_util::BodyExt;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex, split};
+use tokio::io::{AsyncWriteExt, DuplexStream, duplex, split};
 use tokio::sync::{mpsc, watch};
 
 use super::*;
@@ -52,7 +50,8 @@ async fn serve(stream: DuplexStream, windows: Windows, tasks: Tasks) {
             drop(active);
         });
     };
-    let served = accept_requests(stream, windows, &activity, shutdown, start).await;
+    let requests = ConnectionUse::after_flush(0);
+    let served = accept_requests(stream, windows, &activity, &requests, shutdown, start).await;
     served.unwrap();
 }
 
@@ -152,6 +151,21 @@ async fn connection_of_a_silent_client_ends() {
             tokio::time::timeout(2 * HEAD_TIMEOUT, serve(server, windows, Tasks::new())).await;
         assert!(ended.is_ok());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn ping_may_wait_behind_a_download_and_for_some_time_behind_its_end() {
+    let activity = ConnectionActivity::default();
+    let requests = ConnectionUse::after_flush(1 << 20);
+    let began_at = timer_now();
+    await_silence(&activity, &requests).await;
+    assert_eq!(timer_now() - began_at, PROGRESS_TIMEOUT);
+
+    let requests = ConnectionUse::after_flush(1 << 20);
+    let _download = activity.watch(ResponseBody::full(vec![7_u8; MIB]));
+    let silence = tokio::time::timeout(5 * PROGRESS_TIMEOUT, await_silence(&activity, &requests));
+    assert!(silence.await.is_err());
+    assert!(!requests.is_delivering(), "the place would be kept");
 }
 
 #[tokio::test(start_paused = true)]
