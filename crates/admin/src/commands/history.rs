@@ -226,23 +226,24 @@ pub(crate) async fn accept_place(
         ));
     };
     let takes_inherited = history.waiting.contains(&place) && record.obstacle.is_none();
-    if takes_inherited {
-        let loss = format!(
-            "Any other copy of this store that uses {}, even one that is switched off now, loses the archived objects \
-             that were or will be deleted here.",
-            record.location
-        );
-        ChangeError::require_consent(yes, &[loss])?;
-    }
+    let skips_check = is_unchecked_tier(&history, &place, &record);
+    let location = &record.location;
+    let losses = [
+        takes_inherited.then(|| format!(
+            "Any other copy of this store that uses {location}, even one that is switched off now, loses the archived \
+             objects that were or will be deleted here."
+        )),
+        skips_check.then(|| format!(
+            "Since the promotion, the store could not check that {location} has its archived objects. It will archive \
+             there, even if the tier has moved."
+        )),
+    ];
+    ChangeError::require_consent(yes, &Vec::from_iter(losses.into_iter().flatten()))?;
+    let unchecked_location = skips_check.then(|| location.clone());
+    let agreed_location = record.empty_location.clone().or(unchecked_location);
     let accepted = PlaceRecord {
         mark: None,
-        agreed_location: Some(
-            record
-                .empty_location
-                .as_ref()
-                .unwrap_or(&record.location)
-                .clone(),
-        ),
+        agreed_location: agreed_location.or_else(|| record.agreed_location.clone()),
         exclusive_ms: if takes_inherited {
             history.latest_event_ms()
         } else {
@@ -260,4 +261,37 @@ pub(crate) async fn accept_place(
     Ok(AcceptedPlace {
         location: accepted.empty_location.unwrap_or(accepted.location),
     })
+}
+
+/// Whether a promoted store still has to look for a tier's copies, before it takes the tier over.
+fn is_unchecked_tier(history: &History, place: &str, record: &PlaceRecord) -> bool {
+    place.starts_with("tiers.")
+        && record.empty_location.is_none()
+        && record.promoted_ms != history.promoted_ms
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_pending_takeover_of_a_tier_has_a_check_to_skip() {
+        let history = History {
+            promoted_ms: 7,
+            ..History::default()
+        };
+        for (place, promoted_ms, empty_location, expected) in [
+            ("tiers.cold", 0, None, true),
+            ("tiers.cold", 7, None, false),
+            ("tiers.cold", 0, Some("s3://old".to_owned()), false),
+            ("backup", 0, None, false),
+        ] {
+            let record = PlaceRecord {
+                empty_location,
+                promoted_ms,
+                ..PlaceRecord::default()
+            };
+            assert_eq!(is_unchecked_tier(&history, place, &record), expected);
+        }
+    }
 }
