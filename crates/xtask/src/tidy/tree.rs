@@ -8,7 +8,7 @@ use super::source::Source;
 /// Names of directories that are skipped at any depth, because they contain no source files.
 const SKIPPED_DIRECTORIES: &[&str] = &["target", "node_modules", "__pycache__"];
 /// Hidden directories that are part of the project. Others belong to tools or hold the data of `make run`.
-const DOT_DIRECTORIES: &[&str] = &[".ci", ".cargo", ".config"];
+const DOT_DIRECTORIES: &[&str] = &[".ci", ".config"];
 
 /// All files of the repository, sorted by path.
 #[derive(Debug)]
