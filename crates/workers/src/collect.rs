@@ -193,10 +193,15 @@ async fn collect_orphans(workers: &Workers, age: Duration) -> JobResult {
         return result;
     }
     let round = Round::begin(workers, age).await;
-    for disk in &workers.topology.current().topology().disks {
+    let layout = workers.topology.current();
+    let is_absent =
+        |disk: DiskId| workers.shards.is_away(disk) || layout.condition(disk).is_replaced();
+    for disk in &layout.topology().disks {
         match round.clear_removed_groups(disk.id).await {
             // The operator or a backup has postponed the work.
             Ok(()) | Err(CollectError::Off | CollectError::Leased) => {}
+            // A missing disk has its own finding, and a replaced one is not expected back.
+            Err(CollectError::List(_)) if is_absent(disk.id) => {}
             Err(error) => result = Err(Failure::of(format!("disk {}", disk.id), error)),
         }
     }
