@@ -11,7 +11,7 @@ use std::time::Duration;
 use cairn_cluster_client::shards::DiskSummary;
 use cairn_cluster_client::topology::Layout;
 use cairn_runtime::Mutex;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, NoGroups, Outcome};
 use cairn_types::cluster::{DiskCondition, DiskHealth, StorageNode};
 use cairn_types::id::{DiskId, NodeId};
 use cairn_types::namespace::{MaintenanceMutation, RootMutation};
@@ -209,21 +209,22 @@ pub(crate) async fn until_change(changes: &mut watch::Receiver<Option<Outline>>)
 
 /// Keeps `term.disks` and the conditions in the topology up to date, forever.
 pub(crate) async fn run(term: &Term<'_>) {
+    let commit_failure: Mutex<Option<Failure>> = Mutex::default();
     let committing = async {
         let mut findings = term.disks.findings.subscribe();
         while findings.changed().await.is_ok() {
             let replaced_nodes = findings.borrow_and_update().replaced_nodes.clone();
-            if let Err(error) = commit(term, replaced_nodes).await {
-                tracing::debug!(%error, "failed to record the health of disks");
-            }
+            let error = commit(term, replaced_nodes).await.err();
+            *commit_failure.lock() =
+                error.map(|error| Failure::of("record the health of disks", error));
         }
     };
-    tokio::join!(query_nodes(term), committing);
+    tokio::join!(query_nodes(term, &commit_failure), committing);
 }
 
 /// Queries all nodes in rounds. A node that hangs does not delay the rounds, and is left out until its query
-/// has timed out.
-async fn query_nodes(term: &Term<'_>) {
+/// has timed out. Each round returns `commit_failure`, which is that of the last commit of verdicts.
+async fn query_nodes(term: &Term<'_>, commit_failure: &Mutex<Option<Failure>>) {
     let reports = NodeReports::default();
     let queries = FuturesUnordered::new();
     let pending = BTreeSet::new();
@@ -234,8 +235,8 @@ async fn query_nodes(term: &Term<'_>) {
         DiskNeed::None,
     )
     .at_once();
-    let state = (term, reports, queries, pending);
-    job.repeat(state, |(term, reports, queries, pending), run| {
+    let state = (term, reports, queries, pending, commit_failure);
+    job.repeat(state, |(term, reports, queries, pending, failure), run| {
         Box::pin(async move {
             let layout = term.topology.current();
             for node in &layout.topology().nodes {
@@ -257,7 +258,8 @@ async fn query_nodes(term: &Term<'_>) {
             if pending.is_empty() && term.disks.is_idle(now) {
                 run.wait_next(Interval::Beat(IDLE_QUERY_INTERVAL));
             }
-            Ok(Outcome::Done)
+            let failure: Option<Failure> = failure.lock().clone();
+            failure.map_or(Ok(Outcome::Done), Err)
         })
     })
     .await;

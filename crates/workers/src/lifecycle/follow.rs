@@ -90,7 +90,12 @@ pub(super) async fn run(worker: &GroupWorker<'_>) {
                 run.wait_next(Interval::NONE);
             }
             let failure = worker.failure.lock().take();
-            failure.map_or(Ok(Outcome::Done), Err)
+            match failure {
+                Some(failure) => Err(failure),
+                // A scan that has failed has not been repeated yet.
+                None if clock.monotonic() < follower.scans_resume_at => Ok(Outcome::NotDue),
+                None => Ok(Outcome::Done),
+            }
         })
     })
     .await;
