@@ -28,8 +28,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Shortest pause between two looks at the lost versions.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Pauses after the metadata has failed.
-const METADATA_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(10));
+/// Pauses after the metadata has failed. They stay short, so that the job's failure ends soon after an outage.
+const METADATA_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(1));
 
 /// Pauses after comparisons in which a tier has failed.
 const TIER_BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_hours(6));

@@ -28,8 +28,11 @@ const START_GRACE: Duration = Duration::from_secs(5);
 /// Pause after a search that has found nothing.
 const SEARCH_INTERVAL: Duration = Duration::from_hours(1);
 
-/// Pause after a search that has found uploads or has failed, so that the warning ends soon after a cleanup.
+/// Pause after a search that has found uploads, so that the warning ends soon after a cleanup.
 const RECHECK_INTERVAL: Duration = Duration::from_mins(5);
+
+/// Pause after a failed search. It is short, so that the job's failure ends soon after an outage.
+const RETRY_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Pause before each page, which limits the load on the metadata.
 const PAGE_INTERVAL: Duration = Duration::from_millis(50);
@@ -53,7 +56,7 @@ pub fn search_abandoned_uploads(
             NoGroups,
             DiskNeed::Awake,
         )
-        .with_retry_delay(polling::scaled(RECHECK_INTERVAL))
+        .with_retry_delay(polling::scaled(RETRY_INTERVAL))
         .first_after(pause(START_GRACE));
         job.repeat((meta, topology, checks), |(meta, topology, checks), run| {
             Box::pin(async move {
