@@ -119,8 +119,9 @@ async fn scan(directory: &Path, folders: &mut BTreeMap<PathBuf, Folder>, tls: &T
         let is_file = tokio::fs::metadata(entry.path())
             .await
             .is_ok_and(|found| found.is_file());
-        // Kubernetes keeps its own copies in hidden folders.
-        if !is_file && !entry.file_name().as_encoded_bytes().starts_with(b".") {
+        // Kubernetes keeps its own copies in hidden folders, and a file system has `lost+found` at its root.
+        let name = entry.file_name();
+        if !is_file && !name.as_encoded_bytes().starts_with(b".") && name != "lost+found" {
             paths.push(entry.path());
         }
     }

@@ -3,10 +3,10 @@
 use std::fs;
 
 use cairn_dev_tests::server::Server;
-use cairn_dev_tests::{fake_time, wait};
+use cairn_dev_tests::{fake_time, ports, wait};
 use serde_json::Value;
 
-use super::{TIMEOUT, serve, start_with_objects, wait_for_status};
+use super::{TIMEOUT, finding, serve, start_with_objects, wait_for_status};
 use crate::census::run;
 
 const RELOAD: &str = "reload master keys";
@@ -62,6 +62,30 @@ fn jobs_are_listed_with_their_last_run_and_error() {
     for metric in ["cairn_job_runs_total", "cairn_job_failures_total"] {
         assert!(metrics.count(metric, &[("name", RELOAD)]) > 0, "{metric}");
     }
+}
+
+#[test]
+fn job_that_keeps_failing_is_a_finding_until_it_succeeds() {
+    let (scratch, options) = serve(1);
+    let directory = scratch.path().join("websites");
+    for folder in ["empty", "lost+found"] {
+        fs::create_dir_all(directory.join(folder)).unwrap();
+    }
+    let certificates = directory.to_str().unwrap();
+    let options = options
+        .env("CAIRN_TEST_POLLING_DIVISOR", "20")
+        .env("CAIRN_WEBSITE_TLS_ADDRESS", &ports::free().to_string())
+        .env("CAIRN_WEBSITE_CERTIFICATE_DIRECTORY", certificates);
+    let server = Server::start(&options);
+
+    let status = wait_for_status(&server, |status| finding(status, "job-failing").is_some());
+    let message = finding(&status, "job-failing").unwrap();
+    for part in ["reload certificates of websites", "websites/empty"] {
+        assert!(message.contains(part), "{message}");
+    }
+
+    fs::remove_dir(directory.join("empty")).unwrap();
+    wait_for_status(&server, |status| finding(status, "job-failing").is_none());
 }
 
 #[test]
