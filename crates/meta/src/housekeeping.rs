@@ -58,28 +58,28 @@ async fn check_clock(node: Arc<Node>) {
     );
     let state = (node, blocked_checks, wrong_checks);
     job.repeat(state, |(node, blocked_checks, wrong_checks), run| {
-Box::pin(async move {
-        let count = |checks: u32, again: bool| if again { checks.saturating_add(1) } else { 0 };
-        *blocked_checks = count(*blocked_checks, is_blocked_by_clock(node));
-        if *blocked_checks % CHECKS_BETWEEN_WARNINGS == 5 {
-            tracing::warn!(
-                "too few voters agree with this node's clock: the groups led by this node reject writes"
-            );
-        }
-        *wrong_checks = count(*wrong_checks, is_clock_wrong(node));
-        if *wrong_checks % CHECKS_BETWEEN_WARNINGS == 5 {
-            tracing::warn!(
-                "this node's clock differs by more than 5 s from most metadata nodes: correct the clock; until then this node leads no group"
-            );
-        }
-        resign_if_clock_is_wrong(node).await;
-if *blocked_checks == 0 && *wrong_checks == 0 && node.is_idle() {
-run.wait_next(Interval::Beat(IDLE_CLOCK_INTERVAL));
-}
-Ok(Outcome::Done)
-})
-})
-.await;
+        Box::pin(async move {
+            let count = |checks: u32, again: bool| if again { checks.saturating_add(1) } else { 0 };
+            *blocked_checks = count(*blocked_checks, is_blocked_by_clock(node));
+            if *blocked_checks % CHECKS_BETWEEN_WARNINGS == 5 {
+                tracing::warn!(
+                    "too few voters agree with this node's clock: the groups led by this node reject writes"
+                );
+            }
+            *wrong_checks = count(*wrong_checks, is_clock_wrong(node));
+            if *wrong_checks % CHECKS_BETWEEN_WARNINGS == 5 {
+                tracing::warn!(
+                    "this node's clock differs by more than 5 s from most metadata nodes: correct the clock; until then this node leads no group"
+                );
+            }
+            resign_if_clock_is_wrong(node).await;
+            if *blocked_checks == 0 && *wrong_checks == 0 && node.is_idle() {
+                run.wait_next(Interval::Beat(IDLE_CLOCK_INTERVAL));
+            }
+            Ok(Outcome::Done)
+        })
+    })
+    .await;
 }
 
 /// Limits the feeds, and expires records and unfinished snapshots, forever.

@@ -253,30 +253,32 @@ impl Rediscovery {
         .with_warning("failed to connect to the cluster members");
         let state = (self, on_found, restored_ms, rounds);
         job.repeat(state, |(seeker, on_found, restored_ms, rounds), _| {
-Box::pin(async move {
-            if seeker.unknown_leader().is_none() && seeker.client.unanswered_for() < SILENCE_TIMEOUT {
-                *rounds = 0;
-                return Ok(Outcome::StandBy);
-            }
-            *rounds += 1;
-            let mut responses = seeker.members.identify(&seeker.dialer, None).await?;
-                    *restored_ms = last_restore_ms(&responses, seeker.cluster).max(*restored_ms);
-                    disregard_before_restore(&mut responses, seeker.cluster, *restored_ms);
-                    let nodes = addresses(&responses, seeker.cluster);
-                    if nodes.is_empty() && rounds.is_multiple_of(ROUNDS_PER_WARNING) {
-                        tracing::warn!(
-                            causes = failures(&responses),
-                            "no metadata node responds: if all were replaced, correct cluster.members and restart"
-                        );
-                    }
-                    seeker.client.update_addresses(&nodes);
-                    on_found(&nodes);
-                    seeker.add_unknown_leader(&responses);
+            Box::pin(async move {
+                if seeker.unknown_leader().is_none()
+                    && seeker.client.unanswered_for() < SILENCE_TIMEOUT
+                {
+                    *rounds = 0;
+                    return Ok(Outcome::StandBy);
+                }
+                *rounds += 1;
+                let mut responses = seeker.members.identify(&seeker.dialer, None).await?;
+                *restored_ms = last_restore_ms(&responses, seeker.cluster).max(*restored_ms);
+                disregard_before_restore(&mut responses, seeker.cluster, *restored_ms);
+                let nodes = addresses(&responses, seeker.cluster);
+                if nodes.is_empty() && rounds.is_multiple_of(ROUNDS_PER_WARNING) {
+                    tracing::warn!(
+                        causes = failures(&responses),
+                        "no metadata node responds: if all were replaced, correct cluster.members and restart"
+                    );
+                }
+                seeker.client.update_addresses(&nodes);
+                on_found(&nodes);
+                seeker.add_unknown_leader(&responses);
 
-Ok(Outcome::Done)
-})
-})
-.await;
+                Ok(Outcome::Done)
+            })
+        })
+        .await;
         unreachable!("the job never finishes")
     }
 

@@ -285,22 +285,25 @@ impl ConnectionLimit {
         let last_count = INITIAL_ROLE_CONNECTIONS;
         let interval = Interval::Beat(registration::TOPOLOGY_CHECK_INTERVAL);
         let job = Job::new("share out connections", interval, NoGroups, DiskNeed::None).at_once();
-        job.repeat((self, clients, last_count), |(limit, clients, last_count), _| {
-Box::pin(async move {
-            let role_connections = clients.connection_count();
-            if role_connections != *last_count {
-                let count = limit
-                    .client_connections(role_connections)
-                    .unwrap_or_else(|error| {
-                        tracing::error!(%error, "the limit of open files is too low for the disks of the cluster");
-                        1
-                    });
-                limit.slots.resize(count).await;
-                *last_count = role_connections;
-            }
-Ok(Outcome::Done)
-})
-})
-.await;
+        job.repeat(
+            (self, clients, last_count),
+            |(limit, clients, last_count), _| {
+                Box::pin(async move {
+                    let role_connections = clients.connection_count();
+                    if role_connections != *last_count {
+                        let count = limit
+                            .client_connections(role_connections)
+                            .unwrap_or_else(|error| {
+                                tracing::error!(%error, "the limit of open files is too low for the disks of the cluster");
+                                1
+                            });
+                        limit.slots.resize(count).await;
+                        *last_count = role_connections;
+                    }
+                    Ok(Outcome::Done)
+                })
+            },
+        )
+        .await;
     }
 }

@@ -171,32 +171,35 @@ async fn warn_of_expiry(tls: Tls) {
         DiskNeed::None,
     )
     .at_once();
-    job.repeat((tls, clock, last_warning), |(tls, clock, last_warning), _| {
-Box::pin(async move {
-        let validity = tls.credentials().validity();
-        let now = Duration::from_millis(clock.now().as_millis());
-        let remaining = validity.not_after.saturating_sub(now);
-        let lifetime = validity.not_after.saturating_sub(validity.not_before);
-        let subject = (validity, remaining.is_zero());
-        let is_repetition = last_warning.is_some_and(|(last, at)| {
-            last == subject && now.saturating_sub(at) < EXPIRY_WARNING_INTERVAL
-        });
-        if remaining <= lifetime / 10 && !is_repetition {
-            *last_warning = Some((subject, now));
-            if remaining.is_zero() {
-                tracing::error!(
-                    "the certificate in tls.certificate_file has expired, so other processes refuse this one: \
-                     renew it"
-                );
-            } else {
-                tracing::warn!(
-                    remaining_hours = remaining.as_secs() / 3_600,
-                    "the certificate in tls.certificate_file expires soon: renew it"
-                );
-            }
-        }
-Ok(Outcome::Done)
-})
-})
-.await;
+    job.repeat(
+        (tls, clock, last_warning),
+        |(tls, clock, last_warning), _| {
+            Box::pin(async move {
+                let validity = tls.credentials().validity();
+                let now = Duration::from_millis(clock.now().as_millis());
+                let remaining = validity.not_after.saturating_sub(now);
+                let lifetime = validity.not_after.saturating_sub(validity.not_before);
+                let subject = (validity, remaining.is_zero());
+                let is_repetition = last_warning.is_some_and(|(last, at)| {
+                    last == subject && now.saturating_sub(at) < EXPIRY_WARNING_INTERVAL
+                });
+                if remaining <= lifetime / 10 && !is_repetition {
+                    *last_warning = Some((subject, now));
+                    if remaining.is_zero() {
+                        tracing::error!(
+                            "the certificate in tls.certificate_file has expired, so other processes refuse this one: \
+                             renew it"
+                        );
+                    } else {
+                        tracing::warn!(
+                            remaining_hours = remaining.as_secs() / 3_600,
+                            "the certificate in tls.certificate_file expires soon: renew it"
+                        );
+                    }
+                }
+                Ok(Outcome::Done)
+            })
+        },
+    )
+    .await;
 }

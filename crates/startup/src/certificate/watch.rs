@@ -62,47 +62,48 @@ impl<const N: usize> PemFiles<N> {
             let previous: Result<_, String> = Ok(self.loaded.clone());
             let checks = 0_u32;
             let interval = Interval::Pause(CHECK_INTERVAL);
-            let job = Job::new("reload certificates", interval, NoGroups, DiskNeed::None).with_own_finding();
-let state = (self, load, results, previous, checks);
-job.repeat(state, |(files, load, results, previous, checks), _| {
-Box::pin(async move {
-                let found = read_bytes(&files.paths).await;
-                let found = found.map_err(|error| format!("{error:#}"));
-                if found != *previous {
-                    *previous = found;
-                    *checks = 1;
-                    return Ok(Outcome::NotDue);
-                }
-                *checks = checks.saturating_add(1);
-                let loaded = match found {
-                    Ok(bytes) if bytes == files.loaded => Ok(()),
-                    Ok(bytes) => load(&bytes.clone().map(decode)).map(|()| {
-                        files.loaded = bytes;
-                        tracing::info!(settings, "reloaded TLS certificate");
-                    }),
-                    Err(unreadable) => Err(anyhow!(unreadable)),
-                };
-                match &loaded {
-                    Ok(()) => results.set_obstacle(settings, None),
-                    Err(error) if *checks == CHECKS_BEFORE_WARNING => {
-                        tracing::warn!(
-                            settings,
-                            error = format!("{error:#}"),
-                            "failed to reload the TLS certificate; the previous one stays in use"
-                        );
-                        let obstacle = format!(
-                            "the certificate's files in the settings {settings} are unusable ({error:#}): put them back, or \
-                             install a new certificate with its key"
-                        );
-                        results.set_obstacle(settings, Some(obstacle));
+            let job = Job::new("reload certificates", interval, NoGroups, DiskNeed::None)
+                .with_own_finding();
+            let state = (self, load, results, previous, checks);
+            job.repeat(state, |(files, load, results, previous, checks), _| {
+                Box::pin(async move {
+                    let found = read_bytes(&files.paths).await;
+                    let found = found.map_err(|error| format!("{error:#}"));
+                    if found != *previous {
+                        *previous = found;
+                        *checks = 1;
+                        return Ok(Outcome::NotDue);
                     }
-                    Err(_) => {}
-                }
-loaded?;
-Ok(Outcome::Done)
-})
-})
-.await;
+                    *checks = checks.saturating_add(1);
+                    let loaded = match found {
+                        Ok(bytes) if bytes == files.loaded => Ok(()),
+                        Ok(bytes) => load(&bytes.clone().map(decode)).map(|()| {
+                            files.loaded = bytes;
+                            tracing::info!(settings, "reloaded TLS certificate");
+                        }),
+                        Err(unreadable) => Err(anyhow!(unreadable)),
+                    };
+                    match &loaded {
+                        Ok(()) => results.set_obstacle(settings, None),
+                        Err(error) if *checks == CHECKS_BEFORE_WARNING => {
+                            tracing::warn!(
+                                settings,
+                                error = format!("{error:#}"),
+                                "failed to reload the TLS certificate; the previous one stays in use"
+                            );
+                            let obstacle = format!(
+                                "the certificate's files in the settings {settings} are unusable ({error:#}): put them back, or \
+                                 install a new certificate with its key"
+                            );
+                            results.set_obstacle(settings, Some(obstacle));
+                        }
+                        Err(_) => {}
+                    }
+                    loaded?;
+                    Ok(Outcome::Done)
+                })
+            })
+            .await;
         });
     }
 }

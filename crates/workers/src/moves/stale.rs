@@ -19,7 +19,7 @@ use futures::{StreamExt, stream};
 use crate::coordinator::{StepError, Term};
 use crate::repair::{Transfer, Urgency, by_data_group, transfer};
 
-/// Number of disks that are result at the same time.
+/// Number of disks that are searched at the same time.
 const CONCURRENCY: usize = 8;
 
 /// Searches all available disks for stale copies, and puts these into the queue.
@@ -93,7 +93,7 @@ pub(crate) async fn clear(
     let own_shard = (0..)
         .zip(&group.members)
         .find_map(|(shard, member)| (*member == disk).then_some(shard));
-    // A disk that is away is result again when it returns.
+    // A disk that is away is searched again when it returns.
     if is_source || !may_clear(term, disk) {
         return Ok(true);
     }

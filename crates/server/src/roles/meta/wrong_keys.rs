@@ -36,24 +36,26 @@ async fn keep_checking(meta: Weak<Meta>, guard: KeyGuard) {
     let next_check = timer_now();
     let state = (meta, guard, passed_term, next_check);
     job.repeat(state, |(meta, guard, passed_term, next_check), _| {
-Box::pin(async move {
-        let Some(term) = meta.upgrade().and_then(|meta| meta.root_term()) else {
-            return Ok(Outcome::StandBy);
-        };
-        if *passed_term == Some(term) && timer_now() < *next_check {
-            return Ok(Outcome::NotDue);
-        }
-        let Some(wrong) = guard.examine().await? else {
-*passed_term = Some(term);
-*next_check = timer_now() + RECHECK_INTERVAL;
-return Ok(Outcome::Done);
-};
-if let Some(meta) = meta.upgrade() && meta.hand_over_root(&wrong.successors).await {
-tracing::info!(needed = %wrong.needed, "handed over group 0 to a node that has the master key");
-return Ok(Outcome::Done);
-}
-Err("no metadata node with the store's master key has taken over".into())
-})
-})
-.await;
+        Box::pin(async move {
+            let Some(term) = meta.upgrade().and_then(|meta| meta.root_term()) else {
+                return Ok(Outcome::StandBy);
+            };
+            if *passed_term == Some(term) && timer_now() < *next_check {
+                return Ok(Outcome::NotDue);
+            }
+            let Some(wrong) = guard.examine().await? else {
+                *passed_term = Some(term);
+                *next_check = timer_now() + RECHECK_INTERVAL;
+                return Ok(Outcome::Done);
+            };
+            if let Some(meta) = meta.upgrade()
+                && meta.hand_over_root(&wrong.successors).await
+            {
+                tracing::info!(needed = %wrong.needed, "handed over group 0 to a node that has the master key");
+                return Ok(Outcome::Done);
+            }
+            Err("no metadata node with the store's master key has taken over".into())
+        })
+    })
+    .await;
 }
