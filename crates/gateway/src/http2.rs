@@ -11,7 +11,6 @@ use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_runtime::{Mutex, Tasks, timer_now};
@@ -20,18 +19,18 @@ use h2::{Ping, PingPong, Reason};
 use http::header::{CONTENT_LENGTH, TRANSFER_ENCODING};
 use http::{HeaderValue, Method, Request};
 use http_body::{Body, Frame, SizeHint};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::Gateway;
 use crate::body_drain::DrainedBody;
 use crate::faults::Disconnect;
-use crate::listen::{ConnectionUse, DRAIN_LEN_MAX, HEAD_TIMEOUT, MAX_HEAD_LEN, ShutdownSignal};
+use crate::listen::{ConnectionUse, HEAD_TIMEOUT, MAX_HEAD_LEN, ShutdownSignal};
 use crate::proxies::ConnectionSource;
 use crate::request_body::UnreadFlag;
 use crate::response_body::{ResponseBody, StreamError};
-use crate::slow_reader::PROGRESS_TIMEOUT;
+use crate::slow_reader::{PROGRESS_LEN, PROGRESS_TIMEOUT};
 pub(crate) use received_body::ReceivedBody;
 pub(crate) use windows::WindowMemory;
 use windows::{UploadMeter, Windows};
@@ -46,18 +45,6 @@ const MAX_STREAMS: u32 = 100;
 
 /// Size in bytes of a response's send buffer. It empties into the socket, so it need not grow with the delay.
 const SEND_BUFFER: usize = 256 * 1024;
-
-/// Pause before a ping that confirms the receipt of responses, so that a busy connection needs few.
-const RECEIPT_DELAY: Duration = Duration::from_millis(250);
-
-/// Way in which the protocol has ended.
-#[derive(Debug, PartialEq, Eq)]
-enum End {
-    /// All responses are written, or the client has closed the connection.
-    Orderly,
-    /// The client is silent, or has stopped reading.
-    TimedOut,
-}
 
 /// Requests in progress on a connection, and the responses that it is sending.
 #[derive(Debug, Default)]
@@ -91,6 +78,12 @@ impl ConnectionActivity {
         responses.iter().any(|progress| progress.is_overdue())
     }
 
+    /// Whether a ping may be queued behind a response.
+    fn is_sending(&self) -> bool {
+        let responses = self.responses();
+        responses.iter().any(|progress| progress.is_sending())
+    }
+
     fn responses(&self) -> Vec<Arc<ReadProgress>> {
         let mut responses = self.responses.lock();
         responses.retain(|progress| progress.strong_count() > 0);
@@ -121,18 +114,28 @@ impl Drop for ActiveRequest {
     }
 }
 
-/// Time at which the gateway began to wait for the client to read a chunk of a response. `None` while the
-/// gateway is still producing the next chunk.
+/// Progress of a response.
 #[derive(Debug, Default)]
-struct ReadProgress(Mutex<Option<Instant>>);
+struct ReadProgress {
+    /// Time at which the gateway began to wait for the client to read a chunk. `None` while the gateway is still
+    /// producing the next chunk.
+    waiting_since: Mutex<Option<Instant>>,
+    /// Length in bytes of the chunks so far.
+    produced_len: AtomicU64,
+}
 
 impl ReadProgress {
     fn set(&self, since: Option<Instant>) {
-        *self.0.lock() = since;
+        *self.waiting_since.lock() = since;
+    }
+
+    fn is_sending(&self) -> bool {
+        self.waiting_since.lock().is_some()
+            || self.produced_len.load(Ordering::Relaxed) >= PROGRESS_LEN
     }
 
     fn is_overdue(&self) -> bool {
-        let since = *self.0.lock();
+        let since = *self.waiting_since.lock();
         since.is_some_and(|since| timer_now().saturating_duration_since(since) > PROGRESS_TIMEOUT)
     }
 }
@@ -155,6 +158,10 @@ impl Body for WatchedBody {
     ) -> Poll<Option<Result<Frame<Bytes>, StreamError>>> {
         let next = Pin::new(&mut self.body).poll_frame(cx);
         self.progress.set(next.is_ready().then(timer_now));
+        if let Poll::Ready(Some(Ok(frame))) = &next {
+            let len = frame.data_ref().map_or(0, Bytes::len) as u64;
+            self.progress.produced_len.fetch_add(len, Ordering::Relaxed);
+        }
         next
     }
 
@@ -171,7 +178,7 @@ impl Body for WatchedBody {
 /// closes the connection if it stays idle for `HEAD_TIMEOUT`, as with HTTP/1.1, or if the client stops
 /// reading a response.
 pub(crate) async fn drive<S>(
-    mut stream: S,
+    stream: S,
     gateway: Arc<Gateway>,
     source: ConnectionSource,
     requests: &ConnectionUse,
@@ -212,20 +219,7 @@ where
             }
         });
     };
-    let end = accept_requests(&mut stream, windows, &activity, requests, shutdown, start).await?;
-    if end == End::Orderly && requests.is_delivering() {
-        await_close(stream).await;
-    }
-    Ok(())
-}
-
-/// Discards what the client sends while it reads the last responses. On a closed socket, that would cause a reset,
-/// which discards their end.
-async fn await_close(stream: impl AsyncRead + Unpin) {
-    let mut rest = stream.take(DRAIN_LEN_MAX as u64);
-    let mut sink = tokio::io::sink();
-    // After an error or the timeout, there is nothing else to do for the client.
-    let _ = tokio::time::timeout(PROGRESS_TIMEOUT, tokio::io::copy(&mut rest, &mut sink)).await;
+    accept_requests(stream, windows, &activity, requests, shutdown, start).await
 }
 
 /// Runs the protocol, and calls `start` for each request.
@@ -236,10 +230,10 @@ async fn accept_requests(
     requests: &ConnectionUse,
     mut shutdown: ShutdownSignal,
     mut start: impl FnMut(Request<ReceivedBody>, SendResponse<Bytes>),
-) -> Result<End, h2::Error> {
+) -> Result<(), h2::Error> {
     let handshake = settings(&windows).handshake(stream);
     let Ok(connection) = tokio::time::timeout(HEAD_TIMEOUT, handshake).await else {
-        return Ok(End::TimedOut);
+        return Ok(());
     };
     let mut connection = connection?;
     let pings = connection.ping_pong().expect("this is the first call");
@@ -258,12 +252,12 @@ async fn accept_requests(
                 pin!(connection.accept()).poll(cx)
             }) => {
                 let Some((request, reply)) = accepted.transpose()? else {
-                    return Ok(End::Orderly);
+                    return Ok(());
                 };
                 start(ReceivedBody::of_request(request, &activity.uploads), reply);
                 continue;
             }
-            () = &mut silence => return Ok(End::TimedOut),
+            () = &mut silence => return Ok(()),
             _ = shutdown.changed(), if !is_closing => {}
             () = activity.last_response.notified(), if !is_closing => {}
             _ = checks.tick() => {
@@ -273,7 +267,7 @@ async fn accept_requests(
                 last_idle_count = idle_count;
                 idle_checks += u32::from(is_closing && was_idle);
                 if activity.is_stalled() || idle_checks * HEAD_TIMEOUT > PROGRESS_TIMEOUT {
-                    return Ok(End::TimedOut);
+                    return Ok(());
                 }
                 let wastes_memory = windows.check_waste(&activity.uploads);
                 if is_closing || !(was_idle || wastes_memory) {
@@ -300,8 +294,8 @@ fn settings(windows: &Windows) -> h2::server::Builder {
     builder
 }
 
-/// Pings the client now, after each `HEAD_TIMEOUT`, and after long responses. The reply measures the round trip, and
-/// confirms the responses. Returns once the client is silent.
+/// Measures the round trip now and after each `HEAD_TIMEOUT`. Returns once the client has sent neither the reply nor
+/// a part of a request for that long, unless it is being sent a response.
 async fn ping_until_silent(
     mut pings: PingPong,
     activity: &ConnectionActivity,
@@ -309,33 +303,20 @@ async fn ping_until_silent(
 ) {
     loop {
         let sent_at = timer_now();
-        tokio::select! {
-            // A ping fails only together with its connection, which reports the error.
-            _ = requests.confirm_by(pings.ping(Ping::opaque())) => {}
-            () = await_silence(activity, requests) => return,
+        let mut pong = pin!(pings.ping(Ping::opaque()));
+        let mut received_count = activity.received_count();
+        while tokio::time::timeout(HEAD_TIMEOUT, &mut pong).await.is_err() {
+            // The reply may wait behind the bytes of an upload, and the ping behind those of a download.
+            let earlier_count = std::mem::replace(&mut received_count, activity.received_count());
+            let is_sending = activity.is_sending() || requests.has_unflushed_bytes();
+            if received_count == earlier_count && !is_sending {
+                return;
+            }
         }
+        // A ping fails only together with its connection, which reports the error.
         let round_trip = timer_now().saturating_duration_since(sent_at);
         activity.uploads.record_round_trip(round_trip);
-        if tokio::time::timeout(HEAD_TIMEOUT, requests.receipt_needed())
-            .await
-            .is_ok()
-        {
-            tokio::time::sleep(RECEIPT_DELAY).await;
-        }
-    }
-}
-
-/// Returns once nothing has explained a missing reply for `HEAD_TIMEOUT`. The reply may wait behind an upload, and the
-/// ping behind a download.
-async fn await_silence(activity: &ConnectionActivity, requests: &ConnectionUse) {
-    loop {
-        let received_count = activity.received_count();
         tokio::time::sleep(HEAD_TIMEOUT).await;
-        requests.expire_receipt();
-        let is_sending = requests.is_delivering() || !activity.responses().is_empty();
-        if !is_sending && activity.received_count() == received_count {
-            return;
-        }
     }
 }
 

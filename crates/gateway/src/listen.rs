@@ -3,6 +3,7 @@
 mod connection_use;
 mod displacement;
 mod flush_watch;
+mod lingering;
 mod places;
 mod slots;
 
@@ -11,7 +12,7 @@ use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cairn_runtime::Tasks;
@@ -28,7 +29,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio_rustls::server::TlsStream;
 
 use crate::body_drain::DrainedBody;
@@ -141,6 +142,7 @@ pub fn serve(
             proxies,
             kind,
         } = listener;
+        let lingering = Arc::new(Semaphore::new(lingering::SOCKETS_MAX));
         accept_all(socket, &limit, drained, |accepted, shutdown| {
             let server = ConnectionServer {
                 gateway: Arc::clone(&gateway),
@@ -148,6 +150,8 @@ pub fn serve(
                 proxies: proxies.clone(),
                 kind,
                 requests: Arc::clone(&accepted.slot.requests),
+                is_http_2: AtomicBool::new(false),
+                lingering: Arc::clone(&lingering),
                 tasks: tasks.clone(),
             };
             tasks.spawn_until_done("connection", server.serve(accepted, shutdown));
@@ -283,26 +287,40 @@ struct ConnectionServer {
     proxies: TrustedProxies,
     kind: ListenerKind,
     requests: Arc<ConnectionUse>,
+    is_http_2: AtomicBool,
+    /// Permits for the listener's sockets that linger.
+    lingering: Arc<Semaphore>,
     tasks: Tasks,
 }
 
 impl ConnectionServer {
     async fn serve(self, accepted: Accepted, shutdown: ShutdownSignal) {
-        let _open = OpenConnection::new(self.gateway.connections());
-        let peer = accepted.peer;
+        let open = OpenConnection::new(self.gateway.connections());
+        let Accepted { stream, peer, slot } = accepted;
+        let mut socket = guarded_socket(stream);
         tokio::select! {
             biased;
-            () = self.serve_to_end(accepted, shutdown) => {}
+            () = self.serve_to_end(&mut socket, peer, shutdown.clone()) => {}
             () = self.requests.displaced() => {
                 tracing::debug!(%peer, "closed a connection to make room");
             }
         }
+        let is_http_2 = self.is_http_2.load(Ordering::Relaxed);
+        let permits = Arc::clone(&self.lingering);
+        // A lingering socket has neither a slot nor a place.
+        drop((self, slot, open));
+        if is_http_2 && let Ok(_permit) = permits.try_acquire() {
+            lingering::linger(socket, shutdown).await;
+        }
     }
 
-    async fn serve_to_end(&self, accepted: Accepted, mut shutdown: ShutdownSignal) {
-        let mut socket = guarded_socket(accepted.stream);
-        let peer = accepted.peer;
-        let opening = self.read_opening(&mut socket, peer);
+    async fn serve_to_end(
+        &self,
+        socket: &mut Socket,
+        peer: SocketAddr,
+        mut shutdown: ShutdownSignal,
+    ) {
+        let opening = self.read_opening(socket, peer);
         let Some((header, has_preface)) = open(opening, peer, &mut shutdown).await else {
             return;
         };
@@ -356,13 +374,14 @@ impl ConnectionServer {
         let is_flushed = &AtomicBool::new(false);
         let stream = FlushWatch { stream, is_flushed };
         let requests = &*self.requests;
+        self.is_http_2.store(is_http_2, Ordering::Relaxed);
         if is_http_2 {
             let gateway = Arc::clone(&self.gateway);
             let protocol = http2::drive(stream, gateway, source, requests, &self.tasks, shutdown);
-            Ok(report_flushes(pin!(protocol), is_flushed, requests, is_http_2).await?)
+            Ok(report_flushes(pin!(protocol), is_flushed, requests).await?)
         } else {
             let protocol = pin!(self.serve_http_1(stream, &source, shutdown));
-            Ok(report_flushes(protocol, is_flushed, requests, is_http_2).await?)
+            Ok(report_flushes(protocol, is_flushed, requests).await?)
         }
     }
 
@@ -452,11 +471,11 @@ async fn open<T>(
 }
 
 /// Performs the TLS handshake, within the timeout for a request head.
-async fn tls_handshake(
+async fn tls_handshake<S: AsyncRead + AsyncWrite + Unpin>(
     tls: &Tls,
-    socket: Socket,
+    socket: S,
     protocols: Protocols,
-) -> std::io::Result<TlsStream<Socket>> {
+) -> std::io::Result<TlsStream<S>> {
     let accepted = tokio::time::timeout(HEAD_TIMEOUT, tls.accept(socket, protocols)).await;
     accepted.map_err(|_| std::io::Error::from(std::io::ErrorKind::TimedOut))?
 }

@@ -1,9 +1,11 @@
 //! Connections over a simulated distance, in paused time.
 
+use std::time::Duration;
+
 use h2::client::SendRequest;
 use http::Response;
 use http_body_util::BodyExt;
-use tokio::io::{AsyncWriteExt, DuplexStream, duplex, split};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex, split};
 use tokio::sync::{mpsc, watch};
 
 use super::*;
@@ -50,7 +52,7 @@ async fn serve(stream: DuplexStream, windows: Windows, tasks: Tasks) {
             drop(active);
         });
     };
-    let requests = ConnectionUse::after_flush(0);
+    let requests = ConnectionUse::unlimited();
     let served = accept_requests(stream, windows, &activity, &requests, shutdown, start).await;
     served.unwrap();
 }
@@ -153,19 +155,18 @@ async fn connection_of_a_silent_client_ends() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn ping_may_wait_behind_a_download_and_for_some_time_behind_its_end() {
-    let activity = ConnectionActivity::default();
-    let requests = ConnectionUse::after_flush(1 << 20);
-    let began_at = timer_now();
-    await_silence(&activity, &requests).await;
-    assert_eq!(timer_now() - began_at, PROGRESS_TIMEOUT);
-
-    let requests = ConnectionUse::after_flush(1 << 20);
-    let _download = activity.watch(ResponseBody::full(vec![7_u8; MIB]));
-    let silence = tokio::time::timeout(5 * PROGRESS_TIMEOUT, await_silence(&activity, &requests));
-    assert!(silence.await.is_err());
-    assert!(!requests.is_delivering(), "the place would be kept");
+#[tokio::test]
+async fn ping_may_wait_behind_a_download_but_not_behind_a_quiet_stream_of_events() {
+    for (len, is_sending_in_a_pause) in [(100, false), (MIB, true)] {
+        let activity = ConnectionActivity::default();
+        let chunks = futures::stream::iter([Ok(Bytes::from(vec![7_u8; len]))]);
+        let chunks = futures::StreamExt::chain(chunks, futures::stream::pending());
+        let mut body = activity.watch(ResponseBody::of_unknown_len(chunks));
+        assert!(body.frame().await.is_some());
+        assert!(activity.is_sending());
+        assert!(futures::poll!(body.frame()).is_pending());
+        assert_eq!(activity.is_sending(), is_sending_in_a_pause);
+    }
 }
 
 #[tokio::test(start_paused = true)]

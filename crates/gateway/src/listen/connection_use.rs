@@ -9,10 +9,9 @@ use tokio::time::Instant;
 
 use super::places::{Group, Holder, Place, Places};
 use crate::rate_limit::RateClass;
-use crate::slow_reader::PROGRESS_TIMEOUT;
 
 /// Length of responses up to which the socket and the first window of HTTP/2 take them at once. The end of longer
-/// responses may still be in buffers when their requests have ended.
+/// responses may still be in the gateway's buffers when their requests have ended.
 const SHORT_RESPONSE_LEN: u64 = 16 * 1024;
 
 /// Maximum wait for a place. It is well below the 60 s after which common clients give up.
@@ -28,8 +27,6 @@ pub(crate) struct ConnectionUse {
     displaced: Notify,
     /// Signal to the waiting requests: the connection has got a place, or else they are rejected.
     wait_ended: Notify,
-    /// Signal that long responses are flushed, but not confirmed.
-    receipt_needed: Notify,
 }
 
 /// State of a connection at one moment.
@@ -65,13 +62,6 @@ struct UseRecord {
     claims: u32,
     /// Length in bytes of the responses that have ended since the last flush.
     unflushed_len: u64,
-    /// Length in bytes of all flushed responses of HTTP/2. Its clients keep sending while they read, so after a close,
-    /// the kernel would reset the connection, and discard what it has not delivered.
-    flushed_len: u64,
-    /// Time at which `flushed_len` last grew.
-    flushed_at: Instant,
-    /// Part of `flushed_len` that the client has confirmed, or has had enough time to read.
-    confirmed_len: u64,
     /// Whether the connection ends after its next response.
     is_ending: bool,
 }
@@ -97,23 +87,17 @@ impl ConnectionUse {
                 places: Vec::new(),
                 claims: 0,
                 unflushed_len: 0,
-                flushed_len: 0,
-                flushed_at: state.changed_at,
-                confirmed_len: 0,
                 is_ending: false,
             }),
             displaced: Notify::new(),
             wait_ended: Notify::new(),
-            receipt_needed: Notify::new(),
         }
     }
 
-    /// Returns the record of an HTTP/2 connection that has just flushed `len` bytes of responses.
+    /// Returns the record of a connection to which no limit applies.
     #[cfg(test)]
-    pub(crate) fn after_flush(len: u64) -> Self {
-        let connection = Self::new(Vec::new());
-        connection.record.lock().flushed_len = len;
-        connection
+    pub(crate) fn unlimited() -> Self {
+        Self::new(Vec::new())
     }
 
     pub(crate) fn begin_request(&self, is_retry: bool) {
@@ -155,45 +139,15 @@ impl ConnectionUse {
     }
 
     /// Notes that the socket has taken everything that was written.
-    pub(super) fn note_flush(&self, is_http_2: bool) {
+    pub(super) fn note_flush(&self) {
         let mut record = self.record.lock();
-        let len = std::mem::take(&mut record.unflushed_len);
-        if is_http_2 && len > 0 {
-            record.flushed_len += len;
-            record.flushed_at = timer_now();
-            if record.is_delivering() {
-                self.receipt_needed.notify_one();
-            }
-        }
+        record.unflushed_len = 0;
         record.release_unused_places();
     }
 
-    /// Returns when the client should confirm what it has received. Cancel safe.
-    pub(crate) async fn receipt_needed(&self) {
-        self.receipt_needed.notified().await;
-    }
-
-    /// Awaits `reply`, which the client sends after it has read everything that is flushed now.
-    pub(crate) async fn confirm_by<T>(&self, reply: impl Future<Output = T>) -> T {
-        let len = self.record.lock().flushed_len;
-        let result = reply.await;
-        self.record.lock().confirm(len);
-        result
-    }
-
-    /// Gives up on the receipt of responses that were flushed `PROGRESS_TIMEOUT` ago. Otherwise a client could keep its
-    /// place by never replying.
-    pub(crate) fn expire_receipt(&self) {
-        let mut record = self.record.lock();
-        if timer_now() >= record.flushed_at + PROGRESS_TIMEOUT {
-            let len = record.flushed_len;
-            record.confirm(len);
-        }
-    }
-
-    /// Whether closing the connection might cut off responses that have ended.
-    pub(crate) fn is_delivering(&self) -> bool {
-        self.record.lock().is_delivering()
+    /// Whether the end of a response is still in the gateway's buffers.
+    pub(crate) fn has_unflushed_bytes(&self) -> bool {
+        self.record.lock().unflushed_len > 0
     }
 
     /// Whether the connection has to end after the response that is about to be sent. With other requests running on
@@ -295,17 +249,8 @@ impl UseRecord {
         Ok(self.state.has_place)
     }
 
-    fn is_delivering(&self) -> bool {
-        self.unflushed_len + self.flushed_len - self.confirmed_len > SHORT_RESPONSE_LEN
-    }
-
-    fn confirm(&mut self, len: u64) {
-        self.confirmed_len = self.confirmed_len.max(len);
-        self.release_unused_places();
-    }
-
     fn release_unused_places(&mut self) {
-        if self.state.has_place && self.claims == 0 && !self.is_delivering() {
+        if self.state.has_place && self.claims == 0 && self.unflushed_len <= SHORT_RESPONSE_LEN {
             self.places.clear();
             self.state.has_place = false;
         }

@@ -22,12 +22,11 @@ pub(super) fn report_flushes<'a, F: Future>(
     mut protocol: Pin<&'a mut F>,
     is_flushed: &'a AtomicBool,
     connection: &'a ConnectionUse,
-    is_http_2: bool,
 ) -> impl Future<Output = F::Output> {
     poll_fn(move |cx| {
         let polled = protocol.as_mut().poll(cx);
         if is_flushed.swap(false, Ordering::Relaxed) {
-            connection.note_flush(is_http_2);
+            connection.note_flush();
         }
         polled
     })

@@ -238,25 +238,8 @@ mod tests {
         start(&download, RateClass::Data).await.unwrap();
         download.end_request(1 << 20, true);
         assert!(timeout(10 * SHORT_GRACE, slots.acquire()).await.is_err());
-        download.note_flush(false);
+        download.note_flush();
         assert!(timeout(SHORT_GRACE, slots.acquire()).await.is_ok());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn http_2_keeps_its_place_until_a_reply_confirms_the_last_response() {
-        let connection = ConnectionUse::new(vec![Places::new(1)]);
-        let download = async || {
-            start(&connection, RateClass::Data).await.unwrap();
-            connection.end_request(1 << 20, true);
-            connection.note_flush(true);
-        };
-        download().await;
-        connection.receipt_needed().await;
-        connection.confirm_by(download()).await;
-        assert!(connection.state().has_place);
-        connection.receipt_needed().await;
-        connection.confirm_by(async {}).await;
-        assert!(!connection.state().has_place);
     }
 
     #[tokio::test(start_paused = true)]
