@@ -51,9 +51,13 @@ pub(super) fn run(cli: &Cli, file: &Path, consent: Consent) -> Result<()> {
             lines + "nothing was changed: run the command without --dry-run to apply the file"
         });
     }
-    let harmful = previews.iter().filter(|preview| !preview.losses.is_empty());
-    let losses: String = harmful.map(preview_text).collect();
-    if !losses.is_empty() && !consent.is_given(&losses, QUESTION) {
+    let has_losses = previews.iter().any(|preview| !preview.losses.is_empty());
+    // All changes are shown, because a refusal still makes those without losses.
+    let changing = previews
+        .iter()
+        .filter(|preview| preview.effect != Effect::None || !preview.losses.is_empty());
+    let changes: String = changing.map(preview_text).collect();
+    if has_losses && !consent.is_given(&changes, QUESTION) {
         return apply_without_losses(cli, &plan);
     }
     let mut applied = Vec::new();
