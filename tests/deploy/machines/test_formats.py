@@ -78,6 +78,19 @@ class Formats(unittest.TestCase):
             self.assertEqual(result.stdout, expected, result.stderr)
             self.assertEqual("two: its release cannot run beside this one" in result.stderr, not expected)
 
+    def test_older_package_is_taken_only_if_it_is_named(self) -> None:
+        home = self.directory()
+        (home / "cairn_0.1.0_amd64.deb").touch()
+        for given, is_refused in (("", True), ("cairn_0.1.0_amd64.deb", False)):
+            script = f"""
+                . {PARTS}/packages.sh
+                problem() {{ echo "$1"; }}
+                prefix=. ; declare -A facts=(["one installed"]=deb ["one architecture"]=x86_64 ["one version"]=0.2.0)
+                choose_package one '{given}'
+            """
+            result = shell(script, home)
+            self.assertEqual("is older than its release 0.2.0" in result.stdout, is_refused, result.stderr)
+
     def test_oldest_format_for_a_rolling_upgrade_is_that_of_the_previous_release(self) -> None:
         script = (PARTS.parent / "cairn-cluster").read_text()
         releases = (REPOSITORY / "tests/harness/released_commits.py").read_text()

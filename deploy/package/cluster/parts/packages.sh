@@ -37,6 +37,16 @@ check_package_argument() {
     [ ! -f "$1" ] || kind_of_package "$1" >/dev/null
 }
 
+# Checks that a package which the operator has not named is no step back. An old one may lie around, and its format
+# may be the same.
+check_not_older() {
+    local installed=${facts[$1 version]:-0} version=${2##*/cairn[-_]}
+    version=${version%%_*}
+    version=${version%%-linux-*}
+    printf '%s\n' "$installed" "$version" | sort --version-sort --check=quiet ||
+        problem "$1: $2 is older than its release $installed. To install that package, name the file"
+}
+
 # Adds the package for a machine to `facts`; fails if there is none. The second argument is as for `find_packages`. A
 # machine keeps its kind of installation, because the two kinds have different paths.
 choose_package() {
@@ -46,6 +56,7 @@ choose_package() {
         mapfile -t found < <(find_packages "$kind" "${facts[$machine architecture]}" "$2")
         [ ${#found[@]} -gt 0 ] || continue
         [ ${#found[@]} -eq 1 ] || problem "$machine: several packages fit, so name one of them: ${found[*]}"
+        [ -f "$2" ] || check_not_older "$machine" "${found[0]}"
         facts["$machine package"]=${found[0]}
         return
     done

@@ -59,6 +59,7 @@ describe() {
     /usr/bin/cairn) echo 'installed deb' ;;
     /usr/local/bin/cairn) echo 'installed tar' ;;
     esac
+    if command -v cairn >/dev/null; then echo "version $(cairn --version | awk '{ print $2; exit }')"; fi
     echo "format $(installed_format)"
     if command -v apt-get >/dev/null; then echo 'has_apt yes'; fi
     if [ -f "$settings/id" ]; then echo "id $(<"$settings/id")"; fi
