@@ -51,6 +51,7 @@ use cairn_status::inspect::SelfChecks;
 use cairn_status::monitor::Monitor;
 use cairn_storage::config::{MOUNT_FILES, Mount};
 use cairn_types::id::{ClusterId, NodeId};
+use cairn_types::namespace::PREVIOUS_RELEASE_VERSION;
 use futures::future::LocalBoxFuture;
 use tokio::sync::watch;
 
@@ -310,11 +311,17 @@ impl Process {
         readiness: impl Fn() -> Readiness + Send + Sync + 'static,
     ) {
         let meta = &services.clients.meta;
-        if tokio::time::timeout(FORMAT_GRACE, meta.wait_for_format())
-            .await
-            .is_ok()
-        {
-            return;
+        // An election delays the wait too, so only a reply shows that the format is too old.
+        loop {
+            if tokio::time::timeout(FORMAT_GRACE, meta.wait_for_format())
+                .await
+                .is_ok()
+            {
+                return;
+            }
+            if matches!(meta.has_format(PREVIOUS_RELEASE_VERSION).await, Ok(false)) {
+                break;
+            }
         }
         tracing::info!("waiting for a newer metadata format: see `cairn admin status`");
         // This keeper is never refreshed, so that no settings are adopted or applied yet.

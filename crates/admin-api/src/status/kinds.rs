@@ -108,7 +108,7 @@ kinds! {
     FormatTooOld = "format-too-old", Outage, "Metadata format too old" {
         meaning: "The store has an old metadata format, and some processes hold back the new one.",
         consequence: "No S3 request is served, and no background work runs.",
-        cure: "Start the named processes with this release, or go on without a storage node that is gone.",
+        cure: "Start the named processes with this release, or go on without a node that is gone.",
         page: UPGRADES,
     }
     NoGateway = "no-gateway", Outage, "No gateway" {

@@ -43,12 +43,12 @@ pub(crate) fn check(format: &FormatStatus) -> Option<Finding> {
     let next = format.active + 1;
     let reasons = format.waiting_for.join("; ");
     let message = format!("metadata format {next} is not active yet: {reasons}");
-    let kind = if format.active < PREVIOUS_RELEASE_VERSION {
-        FindingKind::FormatTooOld
-    } else {
-        FindingKind::UpgradeWaiting
-    };
-    Some(kind.about_store(message))
+    if format.active >= PREVIOUS_RELEASE_VERSION {
+        return Some(FindingKind::UpgradeWaiting.about_store(message));
+    }
+    let cure = "start these processes with this release, or remove a metadata node that is gone for good with `cairn \
+                admin node remove NAME`";
+    Some(FindingKind::FormatTooOld.about_store(message).cure(cure))
 }
 
 #[cfg(test)]
