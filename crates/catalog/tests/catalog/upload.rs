@@ -144,7 +144,8 @@ fn version_comes_with_the_parts_that_have_the_requested_bytes() {
         (RequestedBytes::Suffix(0), &[]),
         (RequestedBytes::Suffix(u64::MAX), &[2, 4, 9]),
         (RequestedBytes::Part(2), &[4]),
-        (RequestedBytes::Part(9), &[9]),
+        (RequestedBytes::Part(3), &[9]),
+        (RequestedBytes::Part(9), &[]),
         (RequestedBytes::Part(5), &[]),
     ] {
         assert_eq!(

@@ -192,11 +192,15 @@ mod tests {
     #[test]
     fn status_begins_with_the_problems_or_ends_with_healthy() {
         let mut status = example();
+        let finding =
+            cairn_admin_api::status::FindingKind::NoLeader.about_store("group 0 has no leader");
+        status.findings.push(finding);
+        let text = status.text();
         assert!(
-            status
-                .text()
-                .starts_with("problems:\n  group 0 has no leader\n\n")
+            text.starts_with("problems:\n  Group 0 has no leader\n"),
+            "{text}"
         );
+        status.findings.clear();
         status.problems.clear();
         let text = status.text();
         assert!(text.ends_with("\n\nhealthy"), "{text}");
