@@ -44,7 +44,7 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
     assemble(meta, topology, shards, clock, metrics)
 }
 
-/// Creates a gateway with the real catalog , and with one disk in memory that is named
+/// Creates a gateway with the real catalog, and with one disk in memory that is named
 /// after `directory`.
 pub(crate) async fn with_store(clock: &SharedClock, directory: &Path) -> Gateway {
     let metrics = Metrics::new();

@@ -29,7 +29,7 @@ pub const APPLY_PATH: &str = "/admin/v1/provision";
 /// that need consent. The response has a line for each of these.
 pub const APPLY_WITHOUT_LOSSES_PATH: &str = "/admin/v1/provision-without-losses";
 
-/// Path of the endpoint that applies the declaration of a user, without consent. Earlier releases of the command call it.
+/// Path of the endpoint that applies the declaration of a user, without consent. The previous release calls it.
 pub const APPLY_USER_PATH: &str = "/admin/v1/provision-user";
 
 /// Path of the endpoint that responds when all provisioned entries hold on every gateway.

@@ -41,7 +41,7 @@ pub struct PinView {
     pub origin: String,
 }
 
-/// Names and views of all metadata nodes. A node that is down  has no view.
+/// Names and views of all metadata nodes. A node that is down has no view.
 #[derive(Debug, Clone, Default)]
 pub struct NodeViews(pub Vec<(String, Option<SettingsView>)>);
 

@@ -1,7 +1,7 @@
 //! Spreads the re-encoding of blobs over all metadata nodes.
 //!
 //! The worker that finds a blob keeps the progress, and passes only the copying to the node to which it has given
-//! the least. If that node fails , the worker copies the blob itself. Of two copies, only
+//! the least. If that node fails, the worker copies the blob itself. Of two copies, only
 //! one can be committed.
 
 use std::collections::BTreeMap;

@@ -71,7 +71,7 @@ async fn make_attempts(node: &Node, tasks: &Tasks) -> Result<FrozenMetadata, Bac
             Round::Frozen(frozen) => return Ok(frozen),
             Round::Changed(group) => (
                 group,
-                "the group never came to rest, because its leader is slow ",
+                "the group never came to rest, because its leader is slow",
             ),
             Round::Missing(group) => (group, "the group was added, and does not run here yet"),
         };

@@ -191,7 +191,7 @@ impl Peers {
     }
 
     /// Makes a member of a group delay its new proposals, until the future is dropped or the hold expires. Has no
-    /// effect if the member cannot be reached , and has no timeout of its own.
+    /// effect if the member cannot be reached, and has no timeout of its own.
     pub(crate) async fn hold_proposals(&self, group: GroupId, node: NodeId) {
         if let Ok(mut client) = self.client(Purpose::Messages, group.get(), node.get())
             && let Err(status) = client.hold_proposals(HoldProposalsRequest {}).await

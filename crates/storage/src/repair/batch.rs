@@ -1,7 +1,7 @@
 //! Rebuilds many shards of one stripe each: one sweep of each source, and one sync of the target.
 //!
 //! Only the first choice of sources is read in batches. A cell that does not arrive that way, because it is
-//! damaged , is obtained as for a single shard.
+//! damaged, is obtained as for a single shard.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
