@@ -122,6 +122,8 @@ struct ReadProgress {
     waiting_since: Mutex<Option<Instant>>,
     /// Length in bytes of the chunks so far.
     produced_len: AtomicU64,
+    /// Time at which `produced_len` last passed a multiple of `PROGRESS_LEN`.
+    grown_at: Mutex<Option<Instant>>,
 }
 
 impl ReadProgress {
@@ -129,9 +131,17 @@ impl ReadProgress {
         *self.waiting_since.lock() = since;
     }
 
+    fn add(&self, len: u64) {
+        let earlier_len = self.produced_len.fetch_add(len, Ordering::Relaxed);
+        if earlier_len % PROGRESS_LEN + len >= PROGRESS_LEN {
+            *self.grown_at.lock() = Some(timer_now());
+        }
+    }
+
     fn is_sending(&self) -> bool {
+        let grown_at = *self.grown_at.lock();
         self.waiting_since.lock().is_some()
-            || self.produced_len.load(Ordering::Relaxed) >= PROGRESS_LEN
+            || grown_at.is_some_and(|time| timer_now() < time + PROGRESS_TIMEOUT)
     }
 
     fn is_overdue(&self) -> bool {
@@ -159,8 +169,8 @@ impl Body for WatchedBody {
         let next = Pin::new(&mut self.body).poll_frame(cx);
         self.progress.set(next.is_ready().then(timer_now));
         if let Poll::Ready(Some(Ok(frame))) = &next {
-            let len = frame.data_ref().map_or(0, Bytes::len) as u64;
-            self.progress.produced_len.fetch_add(len, Ordering::Relaxed);
+            self.progress
+                .add(frame.data_ref().map_or(0, Bytes::len) as u64);
         }
         next
     }

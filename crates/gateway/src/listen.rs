@@ -29,7 +29,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio_rustls::server::TlsStream;
 
 use crate::body_drain::DrainedBody;
@@ -43,6 +43,8 @@ use crate::tls::{Protocols, Tls, cipher_suite, encryption, is_http_2};
 use crate::{Gateway, framing, http2, pipeline};
 pub(crate) use connection_use::{ConnectionUse, NoPlace};
 use flush_watch::{FlushWatch, report_flushes};
+pub use lingering::LINGERING_DIVISOR;
+use lingering::LingeringSockets;
 pub(crate) use places::Holder;
 use slots::ConnectionSlot;
 pub use slots::ConnectionSlots;
@@ -142,7 +144,6 @@ pub fn serve(
             proxies,
             kind,
         } = listener;
-        let lingering = Arc::new(Semaphore::new(lingering::SOCKETS_MAX));
         accept_all(socket, &limit, drained, |accepted, shutdown| {
             let server = ConnectionServer {
                 gateway: Arc::clone(&gateway),
@@ -151,7 +152,7 @@ pub fn serve(
                 kind,
                 requests: Arc::clone(&accepted.slot.requests),
                 is_http_2: AtomicBool::new(false),
-                lingering: Arc::clone(&lingering),
+                lingering: Arc::clone(&limit.lingering),
                 tasks: tasks.clone(),
             };
             tasks.spawn_until_done("connection", server.serve(accepted, shutdown));
@@ -288,8 +289,7 @@ struct ConnectionServer {
     kind: ListenerKind,
     requests: Arc<ConnectionUse>,
     is_http_2: AtomicBool,
-    /// Permits for the listener's sockets that linger.
-    lingering: Arc<Semaphore>,
+    lingering: Arc<LingeringSockets>,
     tasks: Tasks,
 }
 
@@ -306,11 +306,11 @@ impl ConnectionServer {
             }
         }
         let is_http_2 = self.is_http_2.load(Ordering::Relaxed);
-        let permits = Arc::clone(&self.lingering);
+        let lingering = Arc::clone(&self.lingering);
         // A lingering socket has neither a slot nor a place.
         drop((self, slot, open));
-        if is_http_2 && let Ok(_permit) = permits.try_acquire() {
-            lingering::linger(socket, shutdown).await;
+        if is_http_2 {
+            lingering.linger(socket, shutdown).await;
         }
     }
 

@@ -155,7 +155,7 @@ async fn connection_of_a_silent_client_ends() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn ping_may_wait_behind_a_download_but_not_behind_a_quiet_stream_of_events() {
     for (len, is_sending_in_a_pause) in [(100, false), (MIB, true)] {
         let activity = ConnectionActivity::default();
@@ -166,6 +166,8 @@ async fn ping_may_wait_behind_a_download_but_not_behind_a_quiet_stream_of_events
         assert!(activity.is_sending());
         assert!(futures::poll!(body.frame()).is_pending());
         assert_eq!(activity.is_sending(), is_sending_in_a_pause);
+        tokio::time::advance(PROGRESS_TIMEOUT).await;
+        assert!(!activity.is_sending());
     }
 }
 

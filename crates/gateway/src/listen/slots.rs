@@ -9,6 +9,7 @@ use cairn_runtime::{Mutex, timer_now};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
+use super::lingering::LingeringSockets;
 use super::places::Places;
 use super::{ConnectionUse, displacement};
 
@@ -26,6 +27,7 @@ pub struct ConnectionSlots {
     limit: Arc<tokio::sync::Mutex<usize>>,
     /// Share that this value and its clones may use.
     share: Option<Arc<Pool>>,
+    pub(super) lingering: Arc<LingeringSockets>,
 }
 
 /// Place of one connection, until the value is dropped.
@@ -49,10 +51,13 @@ impl ConnectionSlots {
     /// Allows `limit` connections at a time.
     pub fn new(limit: usize) -> Self {
         let limit = limit.min(Semaphore::MAX_PERMITS);
+        let lingering = Arc::new(LingeringSockets::default());
+        lingering.set_connection_limit(limit);
         Self {
             all: Pool::new(limit),
             limit: Arc::new(tokio::sync::Mutex::new(limit)),
             share: None,
+            lingering,
         }
     }
 
@@ -72,6 +77,7 @@ impl ConnectionSlots {
             *current = current.saturating_sub(usize::try_from(excess).unwrap_or(usize::MAX));
         }
         self.all.places.set_limit(limit);
+        self.lingering.set_connection_limit(limit);
     }
 
     /// Returns a limit for listeners that may together use only half of the slots that are free now.

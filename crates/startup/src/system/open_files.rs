@@ -6,6 +6,7 @@
 //! descriptors are reserved for disks, replicas and connections to other roles. Client connections get the
 //! rest.
 
+use cairn_gateway::listen::LINGERING_DIVISOR;
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 /// Open files per disk, without `spare_files`: 128 segments, 32 tables of its index, and a few others.
@@ -79,7 +80,8 @@ pub fn connections(
     }
     // If only the minimum is left, browsers use the spare descriptors of `PER_PROCESS`.
     let available = unreserved.saturating_sub(browser_connections(limit) as u64);
-    let available = available.max(unreserved.min(CONNECTIONS_MIN));
+    let lingering = available / (LINGERING_DIVISOR as u64 + 1);
+    let available = (available - lingering).max(unreserved.min(CONNECTIONS_MIN));
     let available = usize::try_from(available).unwrap_or(usize::MAX);
     if available < wanted {
         tracing::warn!(
@@ -138,7 +140,7 @@ mod tests {
         };
         let reserved = PER_PROCESS + PER_DISK + PER_REPLICA;
         assert_eq!(connections(1_048_576, one, 10_000), Ok(10_000));
-        assert_eq!(connections(reserved + 16 + 100, one, 10_000), Ok(100));
+        assert_eq!(connections(reserved + 16 + 90, one, 10_000), Ok(80));
         assert_eq!(connections(reserved + 64, one, 10_000), Ok(64));
         assert_eq!(connections(reserved + 1, one, 1), Ok(1));
         assert_eq!(connections(u64::MAX, one, 10_000), Ok(10_000));
@@ -147,8 +149,8 @@ mod tests {
             ..one
         };
         assert_eq!(
-            connections(reserved + 16 + 100, with_roles(30), 10_000),
-            Ok(70)
+            connections(reserved + 16 + 111, with_roles(30), 10_000),
+            Ok(72)
         );
         assert!(connections(reserved + 100, with_roles(40), 10_000).is_err());
         let refused = connections(256, one, 10_000).unwrap_err();
