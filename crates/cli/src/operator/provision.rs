@@ -15,7 +15,8 @@ use serde::Serialize;
 use super::consent::Consent;
 use super::{Cli, block_on, report_line};
 
-const QUESTION: &str = "The changes that need consent cannot be undone. All others are made in any case. Make these too?";
+const QUESTION: &str = "The changes that need consent cannot be undone. All others are made in any case, unless you \
+                        press Ctrl-C. Make these too?";
 
 /// Result of one entry with the settings that it has changed, in the format of `--json`.
 #[derive(Serialize)]
