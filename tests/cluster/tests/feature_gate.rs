@@ -49,7 +49,7 @@ fn new_cluster_has_the_newest_format_and_an_old_one_serves_nothing_until_it_has(
     });
     assert_eq!(status["format"]["active"], 3);
     let text = String::from_utf8(cluster.admin(&["status"]).stdout).unwrap();
-    let cause = "metadata format 4 is not active yet: storage node storage-2";
+    let cause = "Metadata format 4 is not active yet: storage node storage-2";
     assert!(text.contains(cause), "{text}");
     assert_serves_nothing(&cluster);
     for (name, reason) in [("storage-1", "is running"), ("meta-1", "no storage node")] {

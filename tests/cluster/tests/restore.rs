@@ -150,7 +150,7 @@ fn objects_that_were_converted_after_the_last_backup_survive_a_restore() {
     let kept = write(&runtime, &cluster, "kept");
     cluster.run(&["down"]);
     cluster.run(&["up", "--set=pool.profile=1+1"]);
-    let has_new_pool = || cluster.admin_stdout(&["placement-groups"]).contains("1+1");
+    let has_new_pool = || cluster.admin_stdout(&["placement-group"]).contains("1+1");
     assert!(wait::until(TIMEOUT, has_new_pool));
     json(&cluster, &["backup", "now", "--wait"], 0);
 
