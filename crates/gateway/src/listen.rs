@@ -12,7 +12,7 @@ use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use cairn_runtime::Tasks;
@@ -151,7 +151,6 @@ pub fn serve(
                 proxies: proxies.clone(),
                 kind,
                 requests: Arc::clone(&accepted.slot.requests),
-                is_http_2: AtomicBool::new(false),
                 lingering: Arc::clone(&limit.lingering),
                 tasks: tasks.clone(),
             };
@@ -288,7 +287,6 @@ struct ConnectionServer {
     proxies: TrustedProxies,
     kind: ListenerKind,
     requests: Arc<ConnectionUse>,
-    is_http_2: AtomicBool,
     lingering: Arc<LingeringSockets>,
     tasks: Tasks,
 }
@@ -305,12 +303,11 @@ impl ConnectionServer {
                 tracing::debug!(%peer, "closed a connection to make room");
             }
         }
-        let is_http_2 = self.is_http_2.load(Ordering::Relaxed);
         let lingering = Arc::clone(&self.lingering);
         // A lingering socket has neither a slot nor a place.
         drop((self, slot, open));
-        if is_http_2 {
-            lingering.linger(socket, shutdown).await;
+        if let Some(socket) = socket.into_deferred() {
+            lingering.close(socket.into_inner(), shutdown).await;
         }
     }
 
@@ -326,18 +323,24 @@ impl ConnectionServer {
         };
         let served = match &self.tls {
             None => {
+                if has_preface {
+                    socket.defer_shutdown();
+                }
                 let source = self
                     .proxies
                     .connection_source(peer, header, Encryption::Plain);
                 self.serve_http(socket, has_preface, source, shutdown).await
             }
             Some(tls) => match tls_handshake(tls, socket, Protocols::Both).await {
-                Ok(stream) => {
+                Ok(mut stream) => {
                     let source = self
                         .proxies
                         .connection_source(peer, header, encryption(&stream))
                         .with_cipher_suite(cipher_suite(&stream));
                     let is_http_2 = is_http_2(&stream);
+                    if is_http_2 {
+                        stream.get_mut().0.defer_shutdown();
+                    }
                     self.serve_http(stream, is_http_2, source, shutdown).await
                 }
                 Err(error) => return tracing::debug!(%error, %peer, "TLS handshake failed"),
@@ -374,7 +377,6 @@ impl ConnectionServer {
         let is_flushed = &AtomicBool::new(false);
         let stream = FlushWatch { stream, is_flushed };
         let requests = &*self.requests;
-        self.is_http_2.store(is_http_2, Ordering::Relaxed);
         if is_http_2 {
             let gateway = Arc::clone(&self.gateway);
             let protocol = http2::drive(stream, gateway, source, requests, &self.tasks, shutdown);

@@ -15,6 +15,8 @@ const READ_LEN: usize = 2048;
 pub(crate) struct Lookahead<S> {
     stream: S,
     buffer: BytesMut,
+    /// Whether a shutdown is left to the caller of `into_deferred`.
+    defers_shutdown: bool,
 }
 
 impl<S: AsyncRead + Unpin> Lookahead<S> {
@@ -22,7 +24,18 @@ impl<S: AsyncRead + Unpin> Lookahead<S> {
         Self {
             stream,
             buffer: BytesMut::new(),
+            defers_shutdown: false,
         }
+    }
+
+    /// Makes `poll_shutdown` do nothing.
+    pub(crate) const fn defer_shutdown(&mut self) {
+        self.defers_shutdown = true;
+    }
+
+    /// Returns the stream if its shutdown is deferred, and closes it otherwise.
+    pub(crate) fn into_deferred(self) -> Option<S> {
+        self.defers_shutdown.then_some(self.stream)
     }
 
     /// Returns the bytes that have been received, but not consumed.
@@ -105,6 +118,9 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Lookahead<S> {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.defers_shutdown {
+            return Poll::Ready(Ok(()));
+        }
         Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }

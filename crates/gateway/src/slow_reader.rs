@@ -49,6 +49,10 @@ impl<S> SlowReaderGuard<S> {
         }
     }
 
+    pub(crate) fn into_inner(self) -> S {
+        self.stream
+    }
+
     /// Passes on the result of a write, or returns an error if the write is blocked and the client has
     /// exceeded `PROGRESS_TIMEOUT`.
     fn check(
