@@ -248,6 +248,7 @@ async fn accept_requests(
     let mut connection = connection?;
     let pings = connection.ping_pong().expect("this is the first call");
     let mut silence = pin!(ping_until_silent(pings, activity, requests));
+    let mut displaced = pin!(requests.displaced());
     let mut checks = tokio::time::interval_at(timer_now() + HEAD_TIMEOUT, HEAD_TIMEOUT);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut is_closing = false;
@@ -267,7 +268,8 @@ async fn accept_requests(
                 start(ReceivedBody::of_request(request, &activity.uploads), reply);
                 continue;
             }
-            () = &mut silence => return Ok(()),
+            () = &mut silence => break,
+            () = &mut displaced => break,
             _ = shutdown.changed(), if !is_closing => {}
             () = activity.last_response.notified(), if !is_closing => {}
             _ = checks.tick() => {
@@ -288,6 +290,9 @@ async fn accept_requests(
         is_closing = true;
         connection.graceful_shutdown();
     }
+    // Without a GOAWAY, Node.js silently discards the responses that it has received but not yet passed on.
+    connection.abrupt_shutdown(Reason::NO_ERROR);
+    poll_fn(|cx| connection.poll_closed(cx)).await
 }
 
 fn settings(windows: &Windows) -> h2::server::Builder {

@@ -296,12 +296,15 @@ impl ConnectionServer {
         let open = OpenConnection::new(self.gateway.connections());
         let Accepted { stream, peer, slot } = accepted;
         let mut socket = guarded_socket(stream);
+        let displaced = async {
+            self.requests.displaced().await;
+            // The protocol is polled once more, in which HTTP/2 announces the end.
+            tokio::task::yield_now().await;
+        };
         tokio::select! {
             biased;
             () = self.serve_to_end(&mut socket, peer, shutdown.clone()) => {}
-            () = self.requests.displaced() => {
-                tracing::debug!(%peer, "closed a connection to make room");
-            }
+            () = displaced => tracing::debug!(%peer, "closed a connection to make room"),
         }
         let lingering = Arc::clone(&self.lingering);
         // A lingering socket has neither a slot nor a place.

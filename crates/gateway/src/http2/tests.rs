@@ -156,6 +156,30 @@ async fn connection_of_a_silent_client_ends() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn displaced_or_silent_client_gets_a_goaway_without_an_error() {
+    for is_displaced in [false, true] {
+        let (mut client, server) = duplex(4096);
+        let opening = [PREFACE, b"\0\0\0\x04\0\0\0\0\0"].concat();
+        client.write_all(&opening).await.unwrap();
+        let requests = ConnectionUse::unlimited();
+        if is_displaced {
+            requests.displace();
+        }
+        let windows = Windows::new(false, WindowMemory::new(0));
+        let activity = ConnectionActivity::default();
+        let (_sender, shutdown) = watch::channel(());
+        let began_at = timer_now();
+        let served = accept_requests(server, windows, &activity, &requests, shutdown, |_, _| {});
+        served.await.unwrap();
+        assert_eq!(timer_now() == began_at, is_displaced);
+        let mut frames = Vec::new();
+        client.read_to_end(&mut frames).await.unwrap();
+        let goaway = [&[0, 0, 8, 7][..], &[0; 13]].concat();
+        assert!(frames.ends_with(&goaway), "{frames:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn ping_may_wait_behind_a_download_but_not_behind_a_quiet_stream_of_events() {
     for (len, is_sending_in_a_pause) in [(100, false), (MIB, true)] {
         let activity = ConnectionActivity::default();

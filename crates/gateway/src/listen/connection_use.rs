@@ -100,6 +100,12 @@ impl ConnectionUse {
         Self::new(Vec::new())
     }
 
+    /// Signals the connection to close.
+    #[cfg(test)]
+    pub(crate) fn displace(&self) {
+        self.give_way(self.state());
+    }
+
     pub(crate) fn begin_request(&self, is_retry: bool) {
         let state = &mut self.record.lock().state;
         state.requests += 1;
@@ -176,13 +182,16 @@ impl ConnectionUse {
             self.wait_ended.notify_waiters();
         } else {
             state.is_displaced = true;
-            self.displaced.notify_one();
+            self.displaced.notify_waiters();
         }
     }
 
     /// Returns when the connection has to close. Cancel safe.
-    pub(super) async fn displaced(&self) {
-        self.displaced.notified().await;
+    pub(crate) async fn displaced(&self) {
+        let signal = self.displaced.notified();
+        if !self.state().is_displaced {
+            signal.await;
+        }
     }
 
     /// Returns whether the connection has a place now.

@@ -110,7 +110,8 @@ impl Sockets {
 /// writable only if it has none. Source: Linux, "ip-sysctl", `tcp_notsent_lowat`.
 async fn probe(socket: TcpStream) -> io::Result<(tokio::net::TcpStream, bool)> {
     let socket = socket.into_std()?;
-    SockRef::from(&socket).set_tcp_notsent_lowat(1)?;
+    // Some sandboxes lack the option. Their sockets give way by age alone.
+    let _ = SockRef::from(&socket).set_tcp_notsent_lowat(1);
     // A new registration, because the former one remembers that the socket was writable.
     let socket = tokio::net::TcpStream::from_std(socket)?;
     let has_unsent_bytes = timeout(PROBE_TIMEOUT, socket.writable()).await.is_err();
