@@ -78,10 +78,12 @@ impl ConnectionActivity {
         responses.iter().any(|progress| progress.is_overdue())
     }
 
-    /// Whether a ping may be queued behind a response.
-    fn is_sending(&self) -> bool {
+    /// Whether a request is running, or a ping may be queued behind a response. Both have timeouts of their own, and
+    /// curl answers no ping while it waits for the input of an upload.
+    fn excuses_silence(&self) -> bool {
         let responses = self.responses();
-        responses.iter().any(|progress| progress.is_sending())
+        self.started.load(Ordering::Relaxed) != self.finished.load(Ordering::Relaxed)
+            || responses.iter().any(|progress| progress.is_sending())
     }
 
     fn responses(&self) -> Vec<Arc<ReadProgress>> {
@@ -310,7 +312,7 @@ fn settings(windows: &Windows) -> h2::server::Builder {
 }
 
 /// Measures the round trip now and after each `HEAD_TIMEOUT`. Returns once the client has sent neither the reply nor
-/// a part of a request for that long, unless it is being sent a response.
+/// a part of a request for that long, unless a request or a response is under way.
 async fn ping_until_silent(
     mut pings: PingPong,
     activity: &ConnectionActivity,
@@ -323,8 +325,8 @@ async fn ping_until_silent(
         while tokio::time::timeout(HEAD_TIMEOUT, &mut pong).await.is_err() {
             // The reply may wait behind the bytes of an upload, and the ping behind those of a download.
             let earlier_count = std::mem::replace(&mut received_count, activity.received_count());
-            let is_sending = activity.is_sending() || requests.has_unflushed_bytes();
-            if received_count == earlier_count && !is_sending {
+            let is_excused = activity.excuses_silence() || requests.has_unflushed_bytes();
+            if received_count == earlier_count && !is_excused {
                 return;
             }
         }

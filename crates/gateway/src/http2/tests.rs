@@ -169,14 +169,23 @@ async fn displaced_or_silent_client_gets_a_goaway_without_an_error() {
         let activity = ConnectionActivity::default();
         let (_sender, shutdown) = watch::channel(());
         let began_at = timer_now();
-        let served = accept_requests(server, windows, &activity, &requests, shutdown, |_, _| {});
-        served.await.unwrap();
+        let run = accept_requests(server, windows, &activity, &requests, shutdown, |_, _| {});
+        run.await.unwrap();
         assert_eq!(timer_now() == began_at, is_displaced);
         let mut frames = Vec::new();
         client.read_to_end(&mut frames).await.unwrap();
         let goaway = [&[0, 0, 8, 7][..], &[0; 13]].concat();
         assert!(frames.ends_with(&goaway), "{frames:?}");
     }
+}
+
+#[test]
+fn running_request_excuses_a_missing_reply_to_a_ping() {
+    let activity = Arc::new(ConnectionActivity::default());
+    let upload = ActiveRequest::start(&activity);
+    assert!(activity.excuses_silence());
+    drop(upload);
+    assert!(!activity.excuses_silence());
 }
 
 #[tokio::test(start_paused = true)]
@@ -187,11 +196,11 @@ async fn ping_may_wait_behind_a_download_but_not_behind_a_quiet_stream_of_events
         let chunks = futures::StreamExt::chain(chunks, futures::stream::pending());
         let mut body = activity.watch(ResponseBody::of_unknown_len(chunks));
         assert!(body.frame().await.is_some());
-        assert!(activity.is_sending());
+        assert!(activity.excuses_silence());
         assert!(futures::poll!(body.frame()).is_pending());
-        assert_eq!(activity.is_sending(), is_sending_in_a_pause);
+        assert_eq!(activity.excuses_silence(), is_sending_in_a_pause);
         tokio::time::advance(PROGRESS_TIMEOUT).await;
-        assert!(!activity.is_sending());
+        assert!(!activity.excuses_silence());
     }
 }
 
