@@ -118,7 +118,7 @@ impl Gateway {
     /// Returns the options for staging a part with the storage class and the data key of its upload.
     ///
     /// # Errors
-    /// See `open_data_key`.
+    /// See `check_upload_not_blocked` and `open_data_key`.
     pub(crate) async fn part_options(
         &self,
         access: &BucketAccess,
@@ -126,6 +126,7 @@ impl Gateway {
         customer: Option<&CustomerKey>,
         part: u16,
     ) -> Result<StageOptions, ApiError> {
+        check_upload_not_blocked(access, upload).await?;
         let key = self.open_data_key(access, upload, customer, CustomerKeyUse::Upload);
         Ok(StageOptions {
             storage_class: upload.storage_class,
@@ -162,6 +163,25 @@ impl Gateway {
             None => id.to_owned(),
         }
     }
+}
+
+/// Checks that an open upload may go on. Its bucket may have blocked SSE-C since the upload began.
+///
+/// Cost: fetches the bucket's rules if the upload has SSE-C.
+///
+/// Source: AWS, "Blocking or unblocking SSE-C for a general purpose bucket".
+///
+/// # Errors
+/// `AccessDenied` if the bucket blocks the upload's encryption; those of `BucketAccess::fresh_rules`.
+pub(crate) async fn check_upload_not_blocked(
+    access: &BucketAccess,
+    upload: &ObjectHeaders,
+) -> Result<(), ApiError> {
+    if needs_customer_key(upload) {
+        let rules = Box::pin(access.fresh_rules()).await?;
+        rules.encryption.check_customer_keys()?;
+    }
+    Ok(())
 }
 
 /// Whether a copy may keep the data key and the ETag of its source. Another KMS key or a customer's key calls for

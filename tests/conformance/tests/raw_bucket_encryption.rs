@@ -8,13 +8,17 @@ use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, Server};
 
 use crate::encryption_requests::{
-    BUCKET_KEY, MANAGED_KEY, SSE, Sse, buckets_of_both_dialects, configuration, default_rule, etag,
-    put_rule,
+    BUCKET_KEY, MANAGED_KEY, SSE, Sse, buckets_of_both_dialects, completion, configuration,
+    default_rule, etag, put_rule,
 };
 use crate::samples::{assert_bytes, content};
 use crate::upload_requests::{copying, creation, element, fail, object, succeed};
 
 const NOT_FOUND: &str = "ServerSideEncryptionConfigurationNotFoundError";
+
+/// Content of a rule that blocks SSE-C.
+const BLOCKED: &str =
+    "<BlockedEncryptionTypes><EncryptionType>SSE-C</EncryptionType></BlockedEncryptionTypes>";
 
 /// Lengths of an inline object and of an object on disks.
 const LENGTHS: [u64; 2] = [100, 70_000];
@@ -99,10 +103,8 @@ fn object_gets_the_default_that_holds_at_its_commit() {
 fn configuration_that_rejects_a_write_takes_and_loses_effect_at_once() {
     let bucket = &Bucket::create_blocking();
     let put = || object("PUT", bucket).body("body");
-    let blocked =
-        "<BlockedEncryptionTypes><EncryptionType>SSE-C</EncryptionType></BlockedEncryptionTypes>";
     for (rule, write, status, code) in [
-        (blocked, Sse::Customer(1).select(put()), 403, "AccessDenied"),
+        (BLOCKED, Sse::Customer(1).select(put()), 403, "AccessDenied"),
         (
             &default_rule("aws:kms", "absent"),
             put(),
@@ -113,6 +115,30 @@ fn configuration_that_rejects_a_write_takes_and_loses_effect_at_once() {
         succeed(bucket, put_rule(bucket.name(), rule));
         fail(bucket, write.clone(), status, code);
         succeed(bucket, configuration("DELETE", bucket.name()));
+        succeed(bucket, write);
+    }
+}
+
+#[test]
+fn block_of_customer_keys_stops_an_open_upload_until_it_is_lifted() {
+    let bucket = &Bucket::create_blocking();
+    let sse = Sse::Customer(1);
+    succeed(bucket, object("PUT", bucket).body("source"));
+    let upload = sse.create_upload(bucket);
+    let stored = succeed(bucket, sse.unlock(upload.part(1, b"first", None)));
+    let complete = completion(&upload, stored.header("etag").unwrap());
+    let part = upload.part(2, b"second", None);
+    let copy = copying(bucket, upload.request("PUT").query("partNumber", "3"));
+
+    succeed(bucket, put_rule(bucket.name(), BLOCKED));
+
+    let writes = [part, copy, complete.clone()].map(|write| sse.unlock(write));
+    fail(bucket, complete, 403, "AccessDenied");
+    for write in writes.clone() {
+        fail(bucket, write, 403, "AccessDenied");
+    }
+    succeed(bucket, configuration("DELETE", bucket.name()));
+    for write in writes {
         succeed(bucket, write);
     }
 }

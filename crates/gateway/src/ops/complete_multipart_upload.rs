@@ -27,6 +27,7 @@ use super::{OperationContext, OperationResult};
 use crate::api_error::ApiError;
 use crate::authorize::{BucketAccess, completed_version, upload_key};
 use crate::delayed_response::{CompletedWork, SlowOperation};
+use crate::encryption::check_upload_not_blocked;
 use crate::request_body::RequestBody;
 use crate::request_log::note;
 use crate::request_url::request_url;
@@ -203,7 +204,7 @@ fn omits_checksum(upload: &UploadInfo) -> bool {
         )
 }
 
-/// Checks the checksums and the SSE-C key of the request against the open upload.
+/// Checks that the open upload may go on, and that the request's checksums and SSE-C key fit it.
 async fn check(
     context: OperationContext<'_>,
     input: &CompleteUploadInput,
@@ -212,6 +213,7 @@ async fn check(
     let gateway = context.gateway;
     let customer = input.customer_key.as_ref();
     let dialect = context.dialect();
+    check_upload_not_blocked(context.bucket_access()?, &upload.headers).await?;
     input.check_against(upload, dialect)?;
     let needs_key = upload.checksum.is_some() || dialect.requires_customer_key_to_complete();
     if needs_key || customer.is_some() {

@@ -35,6 +35,23 @@ pub struct BucketEncryption {
     pub blocks_customer_keys: Option<bool>,
 }
 
+impl BucketEncryption {
+    /// Checks that the bucket accepts writes with SSE-C.
+    ///
+    /// # Errors
+    /// `AccessDenied` if the bucket blocks them.
+    pub fn check_customer_keys(&self) -> Result<(), S3Error> {
+        if self.blocks_customer_keys == Some(true) {
+            return Err(S3Error::with_message(
+                Code::AccessDenied,
+                "This bucket has blocked upload requests that specify Server Side Encryption with Customer \
+                 provided keys (SSE-C). Please specify a different server-side encryption type.",
+            ));
+        }
+        Ok(())
+    }
+}
+
 impl RequestedEncryption {
     /// Parses the headers. An empty value is an error, because it would satisfy a policy that requires the
     /// header.
@@ -82,12 +99,8 @@ impl RequestedEncryption {
     /// # Errors
     /// `AccessDenied` if the bucket blocks the requested form.
     pub fn mode_in(&self, bucket: &BucketEncryption) -> Result<Option<EncryptionMode>, S3Error> {
-        if self.customer.is_some() && bucket.blocks_customer_keys == Some(true) {
-            return Err(S3Error::with_message(
-                Code::AccessDenied,
-                "This bucket has blocked upload requests that specify Server Side Encryption with Customer \
-                 provided keys (SSE-C). Please specify a different server-side encryption type.",
-            ));
+        if self.customer.is_some() {
+            bucket.check_customer_keys()?;
         }
         let mut mode = self.mode.as_ref().or(bucket.default.as_ref()).cloned();
         if let Some(EncryptionMode::Kms(kms)) = &mut mode {

@@ -7,7 +7,6 @@ use cairn_crypto::DataKey;
 use cairn_engine::{Engine, ObjectMetadata, StageOptions, StagedBody, Target};
 use cairn_s3::body::BodyDeclaration;
 use cairn_s3::code::Code;
-use cairn_s3::error::S3Error;
 use cairn_s3::input::{
     CompleteUploadInput, CreateUploadInput, ObjectSettingsInput, PutObjectInput, ReadObjectInput,
     UploadInput, UploadPartInput,
@@ -32,6 +31,7 @@ use super::{check_sender, invalid};
 use crate::api_error::ApiError;
 use crate::authorize::{SettingsRetries, upload_key};
 use crate::cold_tier::check_readable;
+use crate::encryption::check_upload_not_blocked;
 use crate::ops::commit::commit_part;
 use crate::ops::complete_multipart_upload::completed;
 use crate::ops::{OperationContext, OperationResult, quota, with_index};
@@ -139,6 +139,7 @@ impl SealedRequest<'_> {
         let input = UploadPartInput::parse(&context.request())?;
         let upload = context.upload_info(&input.target).await?;
         self.check_key(&upload.headers)?;
+        check_upload_not_blocked(context.bucket_access()?, &upload.headers).await?;
         let sent = self.sent.checksum.as_ref();
         if upload
             .checksum
@@ -171,7 +172,9 @@ impl SealedRequest<'_> {
         let context = self.context;
         let parts = context.read_document(body, parse_complete).await?;
         let input = &CompleteUploadInput::parse(&context.request(), parts)?;
-        self.check_key(&context.upload_info(&input.target).await?.headers)?;
+        let headers = context.upload_info(&input.target).await?.headers;
+        self.check_key(&headers)?;
+        check_upload_not_blocked(context.bucket_access()?, &headers).await?;
         let complete = |engine: Engine, bucket: Arc<BucketEntry>| async move {
             let completion = Completion {
                 parts: input.parts.clone(),
@@ -263,13 +266,8 @@ impl SealedRequest<'_> {
         if requested.replication.is_none() {
             return Err(invalid("Only a replica can have a sealed key."));
         }
-        if access.fresh_rules().await?.encryption.blocks_customer_keys == Some(true) {
-            return Err(S3Error::with_message(
-                Code::AccessDenied,
-                "This bucket has blocked SSE-C.",
-            )
-            .into());
-        }
+        let rules = access.fresh_rules().await?;
+        rules.encryption.check_customer_keys()?;
         access.new_object_settings(&requested).await
     }
 
