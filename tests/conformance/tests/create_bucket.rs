@@ -27,6 +27,13 @@ async fn create_of_own_bucket_again_succeeds_only_in_us_east_1() {
 }
 
 #[tokio::test]
+async fn create_with_object_lock_is_refused_if_own_bucket_has_none() {
+    let bucket = Bucket::create().await;
+    let again = bucket.create_bucket().object_lock_enabled_for_bucket(true);
+    assert_refused(again.send().await, 409, "BucketAlreadyOwnedByYou");
+}
+
+#[tokio::test]
 async fn concurrent_creates_of_same_bucket_have_one_winner() {
     let name = unique_name();
     let tries: Vec<_> = (0..8)

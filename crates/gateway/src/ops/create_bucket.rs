@@ -129,7 +129,7 @@ fn other_location(location: &str, region: &str) -> S3Error {
 }
 
 /// Responds to a `CreateBucket` for a bucket that already exists. The result depends on the owner, the
-/// region, the ACL, the tags and the request's `Compatibility`.
+/// region, the ACL, the tags, object lock and the request's `Compatibility`.
 async fn recreate(
     context: OperationContext<'_>,
     name: &BucketName,
@@ -159,6 +159,10 @@ async fn recreate(
     let settings = buckets.settings(&existing).await?.value.settings;
     if recreation == BucketRecreation::NeedsSameAcl && settings.acl != initial.acl {
         return Err(error(Code::BucketAlreadyExists));
+    }
+    // After a success response, the client would rely on a protection that the bucket lacks.
+    if initial.is_lock_enabled && settings.lock.is_none() {
+        return Err(error(Code::BucketAlreadyOwnedByYou));
     }
     Ok(bucket_created(name).map(ResponseBody::full))
 }
