@@ -201,7 +201,7 @@ sim-planted: setup-release ## plant faults in a copy of the code, and test that 
 fuzz: setup-release ## fuzz the parsers and decoders; installs a nightly Rust and cargo-fuzz (TARGET=all SECONDS=60)
 	. .ci/environment; tests/fuzz/run $(or $(TARGET),all) $(or $(SECONDS),60)
 
-conformance: setup-release $(BUILD_UNLESS_GIVEN) ## run the S3 tests (ARGS=test name), against another server if CAIRN_TEST_ENDPOINT is set; or the Ceph suite (SUITE=checkout of ceph/s3-tests)
+conformance: setup-release $(BUILD_UNLESS_GIVEN) ## run the S3 tests (ARGS=test name), against another server if CAIRN_TEST_ENDPOINT is set; or the Ceph suite (SUITE=checkout of ceph/ceph)
 ifdef SUITE
 	. .ci/environment; tests/conformance/s3-tests --suite $(SUITE) $(ARGS)
 	$(if $(findstring --output,$(ARGS)),,$(XTASK) docs)

@@ -6,7 +6,7 @@ that has passed with both is not run again. The exit code is 0 only if the final
 `make acceptance` runs short forms of the most important suites. It needs root, and counts no earlier result.
 
 CAIRN_BIN is the server; the default is the output of `make build`. CEPH_SUITE, ACTIVE_STORAGE_SUITE and MINIO_SUITE
-are checkouts of ceph/s3-tests, stackhpc/s3-active-storage-compliance-suite and minio/minio-py. CEPH_WEBSITE_SUITE
+are checkouts of ceph/ceph, stackhpc/s3-active-storage-compliance-suite and minio/minio-py. CEPH_WEBSITE_SUITE
 is one of ceph/s3-tests at d86ac88, which still has the tests of websites.
 """
 
