@@ -4,7 +4,7 @@ use super::own_access::{OwnAccess, ResourceGrant};
 use super::request_keys::RequestKeys;
 use super::{AllowReason, Decision, DenyReason, Request, StepBudget};
 use crate::action::Action;
-use crate::arn::{self, Arn, Convention};
+use crate::arn::{self, Arn};
 use crate::context::Context;
 use crate::identity::{Identity, SessionKind, WebIdentity};
 use crate::policy::{Evaluation, Policy};
@@ -134,9 +134,7 @@ fn check_trust(trust: &TrustRequest<'_>, request: &Request<'_>) -> Result<AllowR
     {
         return own.directly(reason);
     }
-    // In Ceph, a trust policy that names the caller is enough across accounts too.
-    let needs_no_policy =
-        is_same_account || identity.subject().is_root() || identity.convention == Convention::Ceph;
+    let needs_no_policy = is_same_account || identity.subject().is_root();
     own.together_with(ResourceGrant { reason, matched }, needs_no_policy)
 }
 
