@@ -40,7 +40,7 @@ pub enum BucketRecreation {
     /// The request succeeds and the bucket stays as it is.
     Succeeds,
     /// The request succeeds if its ACL is the same as the bucket's. Otherwise it fails with
-    /// `BucketAlreadyExists`, as if another account owned the bucket.
+    /// `BucketAlreadyOwnedByYou`.
     NeedsSameAcl,
     /// The request fails with this error.
     Fails(Code),

@@ -309,6 +309,9 @@ async fn owner_can_create_existing_bucket_again_in_ceph_dialect() {
     bucket.put("kept", b"1".to_vec()).await;
     let again = exchange(&bucket, Request::new("PUT", format!("/{}", bucket.name())));
     assert_eq!(again.status, 200, "{}", again.text());
+    let public = Request::new("PUT", format!("/{}", bucket.name()));
+    let refused = exchange(&bucket, public.header("x-amz-acl", "public-read"));
+    assert_eq!(refused.code().unwrap(), "BucketAlreadyOwnedByYou");
     assert_eq!(bucket.keys().await, ["kept"]);
 }
 

@@ -157,11 +157,10 @@ async fn recreate(
         return Err(error(Code::BucketAlreadyOwnedByYou));
     }
     let settings = buckets.settings(&existing).await?.value.settings;
-    if recreation == BucketRecreation::NeedsSameAcl && settings.acl != initial.acl {
-        return Err(error(Code::BucketAlreadyExists));
-    }
+    let has_other_acl = recreation == BucketRecreation::NeedsSameAcl && settings.acl != initial.acl;
     // After a success response, the client would rely on a protection that the bucket lacks.
-    if initial.is_lock_enabled && settings.lock.is_none() {
+    let lacks_lock = initial.is_lock_enabled && settings.lock.is_none();
+    if has_other_acl || lacks_lock {
         return Err(error(Code::BucketAlreadyOwnedByYou));
     }
     Ok(bucket_created(name).map(ResponseBody::full))
