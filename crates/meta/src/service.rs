@@ -19,6 +19,7 @@ mod slow_appends;
 use std::sync::Arc;
 
 use cairn_rpc::identity::{CallerCheck, Role, claimed_node, claimed_role};
+use cairn_rpc::proto::meta::QueryRequest;
 use cairn_rpc::proto::meta::meta_server::MetaServer;
 use cairn_rpc::proto::meta::reports_server::ReportsServer;
 use cairn_rpc::proto::raft::raft_server::RaftServer;
@@ -26,6 +27,7 @@ use cairn_rpc::server::BoxedService;
 use cairn_rpc::server::MAX_MESSAGE_LEN;
 use cairn_rpc::status::refused;
 use cairn_types::id::NodeId;
+use cairn_types::namespace::OlderPeer;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 
@@ -90,9 +92,25 @@ fn admit<T>(
         processes.record(now, caller, None);
         // The reports of a refused process are still accepted, so that the status names the process.
         let checked = processes.check_release(caller);
-        checked.map_err(|older| refused(Status::unavailable(older.to_string())))?;
+        checked.map_err(|older| refusal_of(&older))?;
     }
     Ok((metadata, message))
+}
+
+/// Refuses a gateway or storage node that is too old to report its format. Such a process cannot start or read
+/// without queries, and those of all supported releases have `resume`.
+fn check_query_release(metadata: &MetadataMap, query: &QueryRequest) -> Result<(), Status> {
+    match caller(metadata) {
+        Some((role @ (Role::Gateway | Role::Storage), node)) if query.resume.is_none() => {
+            let name = format!("node-{}", node.get());
+            OlderPeer::check(role.name(), &name, 0).map_err(|older| refusal_of(&older))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn refusal_of(older: &OlderPeer) -> Status {
+    refused(Status::unavailable(older.to_string()))
 }
 
 /// Checks that a call comes from this cluster and from a permitted role.

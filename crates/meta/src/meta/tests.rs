@@ -372,7 +372,32 @@ async fn parts_do_not_wait_for_listings() {
     meta.shutdown().await;
 }
 
+#[tokio::test]
+async fn gateway_that_is_too_old_to_report_its_format_is_refused_by_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let meta = open(dir.path()).await;
+    genesis(&meta).await.unwrap();
+    let query = Query::Data(DataQuery::ListObjects(ListObjects {
+        bucket: BucketId::new(1),
+        prefix: String::new(),
+        delimiter: String::new(),
+        after: String::new(),
+        limit: 1,
+    }));
+
+    let refusal = try_query(&meta, &query, None).await.unwrap_err();
+
+    let expected = "the gateway process node-9 runs a release that is too old";
+    assert!(refusal.message().starts_with(expected), "{refusal}");
+    send_query(&meta, &query).await;
+    meta.shutdown().await;
+}
+
 async fn send_query(meta: &Meta, query: &Query) {
+    try_query(meta, query, Some(Bytes::new())).await.unwrap();
+}
+
+async fn try_query(meta: &Meta, query: &Query, resume: Option<Bytes>) -> Result<(), tonic::Status> {
     let mut caller = CallerIdentity::new(ClusterId::new(1), NodeId::new(9), Role::Gateway);
     let (metadata, extensions, ()) = caller.call(Request::new(())).unwrap().into_parts();
     let request = Request::from_parts(
@@ -381,11 +406,12 @@ async fn send_query(meta: &Meta, query: &Query) {
         QueryRequest {
             group: 1,
             query: Some(query.into()),
+            resume,
             ..QueryRequest::default()
         },
     );
     let service = MetadataService::new(Arc::clone(&meta.node));
-    service.query(request).await.unwrap();
+    service.query(request).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -26,7 +26,7 @@ use tonic::{Request, Response, Status};
 
 use self::queries::IndexedResult;
 use super::rates::TokenBuckets;
-use super::{admit, members};
+use super::{admit, check_query_release, members};
 use crate::group::{Group, ProposeError, ReadError};
 use crate::label::ClusterIdentity;
 use crate::meta::GenesisError;
@@ -160,7 +160,8 @@ impl Meta for MetadataService {
         request: Request<meta::QueryRequest>,
     ) -> Result<Response<meta::QueryResponse>, Status> {
         let holder = holder(&request);
-        let (_, message) = admit(&self.node, META_CALLERS, request)?;
+        let (metadata, message) = admit(&self.node, META_CALLERS, request)?;
+        check_query_release(&metadata, &message)?;
         let group = self.group(message.group)?;
         let query = message
             .query

@@ -362,19 +362,24 @@ pub(crate) async fn query(
     group: u16,
     query: &Query,
 ) -> Result<Result<View, Refusal>, Status> {
-    let message = meta::QueryRequest {
-        resume: None,
-        checks_votes: false,
-        guard: None,
-        group: u32::from(group),
-        query: Some(query.into()),
-    };
-    let response = client.query(message).await?.into_inner();
-    Ok(match response.result.expect("a result") {
-        meta::query_response::Result::View(view) => Ok(view.try_into().unwrap()),
-        meta::query_response::Result::Refusal(refusal) => Err(refusal.try_into().unwrap()),
-        meta::query_response::Result::Resume(_) => panic!("the query has no budget"),
-    })
+    let mut resume = Bytes::new();
+    loop {
+        let message = meta::QueryRequest {
+            resume: Some(resume),
+            checks_votes: false,
+            guard: None,
+            group: u32::from(group),
+            query: Some(query.into()),
+        };
+        let response = client.query(message).await?.into_inner();
+        resume = match response.result.expect("a result") {
+            meta::query_response::Result::View(view) => return Ok(Ok(view.try_into().unwrap())),
+            meta::query_response::Result::Refusal(refusal) => {
+                return Ok(Err(refusal.try_into().unwrap()));
+            }
+            meta::query_response::Result::Resume(position) => position,
+        };
+    }
 }
 
 pub(crate) async fn open_bucket(client: &mut Client) {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use cairn_cluster_client::MetaClient;
 use cairn_rpc::identity::Role;
 use cairn_rpc::proto::meta::{QueryRequest, QueryResponse, VotesRequest, query_response};
@@ -104,6 +105,7 @@ async fn read_unconfirmed(net: &Net, node: u64) -> Result<QueryResponse, Status>
     let request = QueryRequest {
         group: DATA.into(),
         query: Some((&object_query()).into()),
+        resume: Some(Bytes::new()),
         checks_votes: true,
         ..QueryRequest::default()
     };
