@@ -16,6 +16,18 @@ const NODE_MAKES_NO_BACKUP: &str = "A node whose keys open no secret makes no ba
 
 const NO_REDUNDANCY_LOST: &str = "Stored objects have lost no redundancy by this. New ones have fewer disks, and so less room and perhaps less redundancy.";
 
+const UPLOADS_WILL_FAIL: &str = "Uploads will still fail when S3 is served again.";
+
+/// Kinds of findings whose usual consequence is that only uploads fail.
+const WRITE_OUTAGES: [FindingKind; 3] = [
+    FindingKind::NoWriteQuorum,
+    FindingKind::WritesRefused,
+    FindingKind::MetaDiskFull,
+];
+
+/// Kinds of findings with which no S3 request is served.
+const FULL_OUTAGES: [FindingKind; 2] = [FindingKind::FormatTooOld, FindingKind::NoGateway];
+
 /// Kinds of findings that take a disk, or some of its contents, out of use.
 const LOSSES: [FindingKind; 7] = [
     FindingKind::StorageNodeUnreachable,
@@ -49,6 +61,8 @@ impl ClusterStatus {
             NODE_MAKES_NO_BACKUP
         } else if self.is_loss_without_data(finding) {
             NO_REDUNDANCY_LOST
+        } else if finding.is_among(&WRITE_OUTAGES) && self.has_finding(&FULL_OUTAGES) {
+            UPLOADS_WILL_FAIL
         } else {
             row.map_or("", |row| row.consequence)
         };
@@ -237,6 +251,20 @@ mod tests {
             for finding in &findings {
                 let consequence = status.advice(finding).consequence;
                 assert_eq!(consequence == NO_REDUNDANCY_LOST, is_harmless, "{blobs:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn downloads_are_promised_only_while_s3_is_served() {
+        let mut status = example();
+        for kind in WRITE_OUTAGES {
+            let finding = kind.about_store("no writes");
+            status.findings = vec![finding.clone()];
+            assert!(status.advice(&finding).consequence.contains("Downloads"));
+            for outage in FULL_OUTAGES {
+                status.findings = vec![outage.about_store("no S3"), finding.clone()];
+                assert_eq!(status.advice(&finding).consequence, UPLOADS_WILL_FAIL);
             }
         }
     }

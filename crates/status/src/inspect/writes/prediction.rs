@@ -40,8 +40,9 @@ pub(crate) fn no_quorum(
     if !has_pool && !is_single_server {
         return no_pool(layout, shards, meta_nodes);
     }
-    let finding =
-        kind.about_store("too few disks accept writes, so only inline objects can be stored");
+    let finding = kind.about_store(
+        "too few disks accept writes, so objects above the inline limit cannot be stored",
+    );
     let mut disks = layout.disks_of_class("");
     let stopping = disks.find(|disk| shards.is_stopping(disk.id));
     match stopping.and_then(|disk| layout.node_of(disk.id)) {
