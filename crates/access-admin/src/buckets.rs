@@ -75,9 +75,8 @@ pub struct Bucket {
     pub quota: QuotaLimits,
     /// Number that increases with each change of the bucket's settings.
     pub settings_epoch: u64,
-    /// Number of the data group that stores the bucket's metadata; `None` from earlier releases.
-    #[serde(default)]
-    pub group: Option<u16>,
+    /// Number of the data group that stores the bucket's metadata.
+    pub group: u16,
 }
 
 impl BucketAdmin {
@@ -264,7 +263,7 @@ impl BucketAdmin {
             stored_bytes: counters.version_bytes.saturating_add(counters.part_bytes),
             quota: settings.quota.into(),
             settings_epoch: settings.epoch.get(),
-            group: Some(bucket.group_of("").get()),
+            group: bucket.group_of("").get(),
         })
     }
 }

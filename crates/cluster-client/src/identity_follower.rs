@@ -83,7 +83,7 @@ struct Publication<S> {
     copy: IdentityCopy<S>,
     /// Start of the lease on the monotonic clock; `None` without a lease.
     leased_at: Option<Duration>,
-    /// `None` also if the metadata nodes run a release that does not register leases.
+    /// Registration of that lease at the leader of the root group.
     registered: Option<RegisteredLease>,
 }
 

@@ -44,8 +44,6 @@ pub struct ProcessList {
     /// Whether the first master keys of the processes have not changed for so long that no secret is still on
     /// its way to the log under another key.
     pub are_keys_settled: bool,
-    /// Apply version that is active in the cluster.
-    pub apply_version: u32,
     /// Reasons why the leader does not activate the next apply version, one line each.
     pub waiting_for: Vec<String>,
 }
@@ -176,7 +174,6 @@ impl From<meta::ProcessList> for ProcessList {
             is_from_leader: list.is_leader,
             is_complete: list.is_complete,
             are_keys_settled: list.are_keys_settled,
-            apply_version: list.apply_version,
             waiting_for: list.waiting_for,
         }
     }

@@ -132,8 +132,8 @@ pub struct NodeDescription {
     all_in_service: bool,
     /// Whether the node is about to stop, so that writes should avoid it.
     is_stopping: bool,
-    /// Time for which removed shards stay readable; `None` if the node's release does not report it.
-    read_grace: Option<Duration>,
+    /// Time for which removed shards stay readable.
+    read_grace: Duration,
 }
 
 impl ShardClient {
@@ -463,7 +463,7 @@ impl ShardClient {
                 shared_disks: reply.shared_disks,
                 all_in_service,
                 is_stopping: reply.is_stopping,
-                read_grace: reply.read_grace_ms.map(Duration::from_millis),
+                read_grace: Duration::from_millis(reply.read_grace_ms),
             })
         })
     }
@@ -571,7 +571,9 @@ impl ShardClient {
         self.health.record_description(disks, queried_at);
         self.health.record_stopping(disks, description.is_stopping);
         self.record_missing_disks(layout, node.id, disks);
-        self.store_read_grace(node.id, description.read_grace);
+        self.read_graces
+            .lock()
+            .insert(node.id, description.read_grace);
         Ok(description)
     }
 
@@ -582,14 +584,6 @@ impl ShardClient {
                 self.health.record_unavailable(disk.id);
             }
         }
-    }
-
-    fn store_read_grace(&self, node: NodeId, read_grace: Option<Duration>) {
-        let mut graces = self.read_graces.lock();
-        match read_grace {
-            Some(read_grace) => graces.insert(node, read_grace),
-            None => graces.remove(&node),
-        };
     }
 }
 

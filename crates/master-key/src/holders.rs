@@ -216,7 +216,6 @@ mod tests {
             is_from_leader: true,
             is_complete: true,
             are_keys_settled: true,
-            apply_version: cairn_types::namespace::APPLY_VERSION,
             waiting_for: Vec::new(),
         }
     }

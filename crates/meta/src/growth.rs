@@ -17,9 +17,7 @@ use std::time::Duration;
 use cairn_catalog::{GroupFounding, group_clock, group_founding, next_clock};
 use cairn_runtime::error_chain;
 use cairn_types::id::{GroupId, NodeId};
-use cairn_types::namespace::{
-    DATA_GROUPS_VERSION, DataMutation, MaintenanceMutation, Mutation, RootMutation,
-};
+use cairn_types::namespace::{DataMutation, MaintenanceMutation, Mutation, RootMutation};
 use openraft::BasicNode;
 use rocksdb::WriteBatch;
 
@@ -115,12 +113,9 @@ pub(crate) fn awaits_election(node: &Node) -> bool {
 }
 
 /// Returns the data groups that accept writes, with their sizes, for the leader of the root group. Sends no message.
-pub(crate) fn candidates(node: &Node, apply_version: u32) -> Vec<(GroupId, u64)> {
+pub(crate) fn candidates(node: &Node) -> Vec<(GroupId, u64)> {
     let groups = node.groups();
-    let Some((root, data)) = groups
-        .split_first()
-        .filter(|_| apply_version >= DATA_GROUPS_VERSION)
-    else {
+    let Some((root, data)) = groups.split_first() else {
         return Vec::new();
     };
     let working = data.iter().filter(|group| is_working(node, root, group));

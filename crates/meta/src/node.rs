@@ -436,7 +436,7 @@ impl Node {
         if let Mutation::Root(RootMutation::ReserveBucket { candidates, .. }) =
             &mut request.mutation
         {
-            *candidates = growth::candidates(self, apply_version);
+            *candidates = growth::candidates(self);
         }
         let command = Command {
             apply_version,

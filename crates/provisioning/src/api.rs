@@ -29,7 +29,8 @@ pub const APPLY_PATH: &str = "/admin/v1/provision";
 /// that need consent. The response has a line for each of these.
 pub const APPLY_WITHOUT_LOSSES_PATH: &str = "/admin/v1/provision-without-losses";
 
-/// Path of the endpoint that applies the declaration of a user, without consent. The previous release calls it.
+/// Path of the endpoint that applies the declaration of a user, without consent. Only the `cairn admin` of
+/// the previous release calls it. Goes after 0.2.
 pub const APPLY_USER_PATH: &str = "/admin/v1/provision-user";
 
 /// Path of the endpoint that responds when all provisioned entries hold on every gateway.

@@ -60,7 +60,6 @@ pub struct ComparePage {
     /// Number of the source's versions that this page has compared.
     pub compared: u64,
     /// Numbers of the source's versions that the rules leave out, wholly or in part.
-    #[serde(default)]
     pub skipped: BTreeMap<Omission, u64>,
     /// At most one difference per version and side.
     pub differences: Vec<Difference>,

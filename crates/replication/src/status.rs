@@ -39,7 +39,6 @@ pub struct DestinationStatus {
     /// Reason and key of the last refusal.
     pub last_failure: Option<String>,
     /// Numbers of changes that were left out since the last resync began.
-    #[serde(default)]
     pub skipped: BTreeMap<Omission, u64>,
     /// ARN of the rules' role or author; `None` if they are from an earlier release, and act as the bucket's owner.
     pub acts_as: Option<String>,

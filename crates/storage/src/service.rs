@@ -379,7 +379,7 @@ impl proto::storage_server::Storage for StorageService {
         let read_grace_ms = u64::try_from(self.storage.read_grace().as_millis());
         Ok(Response::new(proto::DescribeResponse {
             disks,
-            read_grace_ms: Some(read_grace_ms.unwrap_or(u64::MAX)),
+            read_grace_ms: read_grace_ms.unwrap_or(u64::MAX),
             is_stopping: self.storage.intake().is_stopping(),
             shared_disks: self.storage.shared_disks(),
         }))

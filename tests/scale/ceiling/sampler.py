@@ -94,13 +94,8 @@ class Sampler:
             "SAMPLER_CONTEXT": self.symbols.variable(TASK_VARIABLE),
             "SAMPLER_LOCKS": self.symbols.variable(LOCK_VARIABLE),
         }
-        if not self.environment["SAMPLER_CONTEXT"]:
-            raise SystemExit(f"{binary} has no symbol for tokio's context: use a binary that is not stripped")
-
-    @property
-    def sees_own_locks(self) -> bool:
-        """Whether the binary records the holders of its locks. Earlier releases do not."""
-        return bool(self.environment["SAMPLER_LOCKS"])
+        if not (self.environment["SAMPLER_CONTEXT"] and self.environment["SAMPLER_LOCKS"]):
+            raise SystemExit(f"{binary} has no symbols for its tasks and locks: use a binary that is not stripped")
 
     @contextlib.contextmanager
     def sampling(self, pids: list[int]) -> Iterator[dict[int, str]]:

@@ -71,8 +71,7 @@ def measure(run: Run, title: str, starter: Callable[[dict[str, str]], servers.St
             tasks = serial_tasks(samples, id_position, thread_names, result.end - result.start) + row_writers(samples)
             print_busiest(run, "task", tasks, result, GOALS[workload])
             print_busiest(run, "lock", locks(samples), result, GOALS[workload])
-    unseen = "" if sampler.sees_own_locks else "Cairn's own (this binary does not record them), "
-    print(f"  Locks that are not seen: {unseen}async locks, those inside Rust libraries, the allocator and the kernel.")
+    print("  Locks that are not seen: async locks, those inside Rust libraries, the allocator and the kernel.")
 
 
 def serial_tasks(

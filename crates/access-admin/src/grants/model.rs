@@ -220,7 +220,6 @@ pub struct Granted {
     /// New row of the list.
     pub grant: Grant,
     /// Whether the user was created together with the grant.
-    #[serde(default)]
     pub is_new_user: bool,
     /// Level of the grant that the new one has replaced.
     pub previous: Option<Level>,
@@ -231,7 +230,6 @@ pub struct Granted {
     /// Levels of the grants that are stored with the person, by `BUCKET/FOLDER`. Only the operator gets them.
     pub held: BTreeMap<String, Level>,
     /// URL at which clients reach S3. Only the operator gets it, and only from a gateway.
-    #[serde(default)]
     pub endpoint: Option<String>,
 }
 

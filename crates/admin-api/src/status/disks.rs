@@ -158,7 +158,7 @@ impl DiskStatus {
 
 cairn_types::words! {
     /// State of a disk as the terminal, the console, the alerts and the manual name it. JSON and metrics have the
-    /// released words of [`ServiceState`] and of the disk's condition instead.
+    /// words of [`ServiceState`] and of the disk's condition instead.
     pub enum DiskStateName {
         /// The disk is in normal use.
         InService = "in service",

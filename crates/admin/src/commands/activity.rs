@@ -41,10 +41,8 @@ pub struct Activity {
     /// Processes whose part is missing.
     pub missing: Vec<MissingProcess>,
     /// Whether one process runs all roles, so that its name means nothing to people.
-    #[serde(default)]
     pub is_one_server: bool,
     /// Periodic jobs of each process, in the order of their names.
-    #[serde(default)]
     pub jobs: Vec<Reported<JobStatus>>,
 }
 
@@ -190,19 +188,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn earlier_releases_report_no_jobs() {
-        let old_part = r#"{"instance":1,"since_ms":5,"traffic":{},"warnings":[],"failures":[]}"#;
-        let new_part = r#"{"jobs":[{"name":"scrub disks","runs":2}]}"#;
+    fn job_is_listed_with_its_process() {
+        let part = r#"{"jobs":[{"name":"scrub disks","runs":2}]}"#;
         let mut activity = Activity::default();
-        activity.add("old", serde_json::from_str(old_part).unwrap());
-        activity.add("new", serde_json::from_str(new_part).unwrap());
+        activity.add("storage-1", serde_json::from_str(part).unwrap());
 
-        let mut json = serde_json::to_value(&activity).unwrap();
-        let jobs = json.as_object_mut().unwrap().remove("jobs").unwrap();
+        let json = serde_json::to_value(&activity).unwrap();
+        let jobs = &json["jobs"];
         assert_eq!(jobs.as_array().unwrap().len(), 1);
-        assert_eq!(jobs[0]["process"], "new");
+        assert_eq!(jobs[0]["process"], "storage-1");
         assert_eq!(jobs[0]["runs"], 2);
-        let old_reply: Activity = serde_json::from_value(json).unwrap();
-        assert!(old_reply.jobs.is_empty());
     }
 }

@@ -239,7 +239,7 @@ pub(crate) fn buckets_table(buckets: &[Bucket]) -> String {
         .column("OBJECTS", |bucket| bucket.objects)
         .column("SIZE", |bucket| Size(bucket.bytes))
         .column("STORED", |bucket| Size(bucket.stored_bytes))
-        .optional("GROUP", |bucket| bucket.group)
+        .column("GROUP", |bucket| bucket.group)
         .column("QUOTA", |bucket| limits_text(bucket.quota))
         .finish()
 }

@@ -24,7 +24,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(4);
 pub struct MetaNodeStatus {
     /// Status of the node's replicas, one for each group.
     pub replicas: Vec<ReplicaStatus>,
-    /// Status of the node's disk; `None` if the node runs a release that does not report it.
+    /// Status of the file system that holds the node's metadata.
     pub disk: Option<MetaDisk>,
     /// The node's view of the backup; `None` if the node has no backup configured.
     pub backup: Option<MetaBackup>,

@@ -1,7 +1,7 @@
 //! Requests that make a storage node reduce an array.
 //!
 //! A failure counts against the disk's health only if the disk or its node is unavailable or silent. A node
-//! that is busy, or whose release lacks these calls, still serves reads.
+//! that is busy, or that rejects a call, still serves reads.
 
 use std::time::Duration;
 

@@ -248,7 +248,6 @@ impl From<Status> for AddDiskError {
 /// Returns the health in a summary.
 pub(super) fn health_of(summary: &proto::DiskSummary) -> DiskHealth {
     match summary.health() {
-        proto::DiskHealth::Unspecified if summary.in_service => DiskHealth::In,
         proto::DiskHealth::In => DiskHealth::In,
         proto::DiskHealth::Slow => DiskHealth::Slow,
         proto::DiskHealth::Full => DiskHealth::Full,

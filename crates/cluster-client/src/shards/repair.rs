@@ -293,8 +293,7 @@ impl ShardClient {
     /// cell that is missing or damaged has no data.
     ///
     /// # Errors
-    /// When the disk does not reply; `Malformed` beyond the limits of a batch, or if its node runs an earlier
-    /// release.
+    /// When the disk does not reply; `Malformed` beyond the limits of a batch.
     pub fn read_source_cells<'a>(
         &'a self,
         disk: DiskId,

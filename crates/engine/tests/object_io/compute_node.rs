@@ -23,8 +23,8 @@ type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 /// Simulated fault of the calls that involve a disk. Plain reads are not affected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ComputeFault {
-    /// The release has no such calls.
-    Old,
+    /// Rejects every call as invalid.
+    Rejecting,
     Busy,
     /// Sends nothing, like a paused process.
     Silent,
@@ -67,7 +67,7 @@ impl ComputeNode {
         let fault = self.faults.lock().unwrap().get(&disk).copied();
         match fault {
             None => Ok(None),
-            Some(ComputeFault::Old) => Err(Status::unimplemented("")),
+            Some(ComputeFault::Rejecting) => Err(Status::invalid_argument("rejected")),
             Some(ComputeFault::Busy) => Err(Status::aborted("busy")),
             Some(ComputeFault::Silent) => std::future::pending().await,
             Some(ComputeFault::Stuck) => {

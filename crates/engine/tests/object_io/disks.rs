@@ -12,10 +12,10 @@ use cairn_rpc::bulk::{ReadResponses, serve_reads};
 use cairn_rpc::proto::storage::storage_server::Storage;
 use cairn_rpc::proto::storage::{
     AdvanceEpochRequest, AdvanceEpochResponse, Cell, DescribeRequest, DescribeResponse,
-    DigestShardsRequest, DigestShardsResponse, DiskLatency, DiskSummary, ListBlobsRequest,
-    ListBlobsResponse, PinBlobsRequest, PinBlobsResponse, ReadShardRequest, ReadShardResponse,
-    RemoveBlobsRequest, RemoveBlobsResponse, WriteShardRequest, WriteShardResponse,
-    write_shard_request,
+    DigestShardsRequest, DigestShardsResponse, DiskHealth, DiskLatency, DiskSummary,
+    ListBlobsRequest, ListBlobsResponse, PinBlobsRequest, PinBlobsResponse, ReadShardRequest,
+    ReadShardResponse, RemoveBlobsRequest, RemoveBlobsResponse, WriteShardRequest,
+    WriteShardResponse, write_shard_request,
 };
 use cairn_runtime::timer_now;
 use cairn_types::id::{BlobId, DiskId, Epoch};
@@ -435,13 +435,19 @@ impl Storage for Disks {
         _: Request<DescribeRequest>,
     ) -> Result<Response<DescribeResponse>, Status> {
         let state = self.state();
+        let is_unavailable = |disk: &DiskId| {
+            let fault = state.faults.get(disk);
+            fault.is_some_and(|fault| fault.is_unavailable)
+        };
         let disks = state.disks.iter().map(|disk| DiskSummary {
             disk: cairn_rpc::bytes::from_u128(disk.get()),
             path: String::new(),
-            in_service: !state
-                .faults
-                .get(disk)
-                .is_some_and(|fault| fault.is_unavailable),
+            in_service: !is_unavailable(disk),
+            health: if is_unavailable(disk) {
+                DiskHealth::Failed.into()
+            } else {
+                DiskHealth::In.into()
+            },
             reason: "unavailable".to_owned(),
             capacity_bytes: 1 << 40,
             available_bytes: 1 << 39,
@@ -455,9 +461,7 @@ impl Storage for Disks {
         });
         Ok(Response::new(DescribeResponse {
             disks: disks.collect(),
-            read_grace_ms: state
-                .read_grace
-                .map(|grace| u64::try_from(grace.as_millis()).unwrap()),
+            read_grace_ms: state.read_grace.map_or(u64::MAX, cairn_runtime::millis),
             ..DescribeResponse::default()
         }))
     }

@@ -263,10 +263,10 @@ async fn too_many_lost_cells_are_an_error() {
 }
 
 #[tokio::test]
-async fn old_and_busy_nodes_are_read_instead_and_stay_healthy() {
+async fn rejecting_and_busy_nodes_are_read_instead_and_stay_healthy() {
     let bytes = noise(LEN);
     let cluster = start_with(Setup::default(), &bytes).await;
-    cluster.compute.set_fault(disk(1), ComputeFault::Old);
+    cluster.compute.set_fault(disk(1), ComputeFault::Rejecting);
     cluster.compute.set_fault(disk(2), ComputeFault::Busy);
     for round in 1..=4 {
         let cost = check_sum(&cluster, &bytes).await;
@@ -352,7 +352,7 @@ async fn compressed_array_is_decoded_on_a_node_unless_that_fails_or_saves_nothin
         .disks
         .damage(disk(2), cluster.blob_of("key").await.0, 5);
     assert_eq!(check(&cluster, sum(), &array).await.pushed_down_bytes, 0);
-    cluster.compute.set_fault(disk(0), ComputeFault::Old);
+    cluster.compute.set_fault(disk(0), ComputeFault::Rejecting);
     assert_eq!(check(&cluster, sum(), &array).await.pushed_down_bytes, 0);
     assert_eq!(cluster.counter(FALLBACKS), 2);
 }
@@ -429,7 +429,7 @@ async fn encrypted_array_is_pushed_down_whole_unless_nodes_are_old_or_cells_are_
         // With the longest cells, the blob is narrow.
         let extent = extents(&cluster.record("key").await.content)[0].clone();
         let disks: Vec<_> = extent.shards().map(disk).collect();
-        cluster.compute.set_fault(disks[0], ComputeFault::Old);
+        cluster.compute.set_fault(disks[0], ComputeFault::Rejecting);
         cluster
             .disks
             .lose(disks[extent.profile.k() / 2], extent.blob);

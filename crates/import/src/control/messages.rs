@@ -41,13 +41,10 @@ pub struct PlannedBucket {
     /// Versions that cannot be carried over.
     pub problems: Vec<Problem>,
     /// Time of the newest version, in milliseconds since 1970.
-    #[serde(default)]
     pub newest_ms: u64,
     /// Count that the source has reported before the listing.
-    #[serde(default)]
     pub source_count: Option<SourceCount>,
     /// Subjects that the dry run could not check, with the reasons.
-    #[serde(default)]
     pub unchecked: Vec<String>,
 }
 
@@ -200,21 +197,16 @@ pub struct ImportStatus {
     /// Whether a requested comparison, or the detaching after it, is not over yet.
     pub is_comparing: bool,
     /// Whether the copy has caught up and follows the source without problems, but is not switched yet.
-    #[serde(default)]
     pub is_ready_to_switch: bool,
     /// Whether the comparison that ends the import waits for the source's own count.
-    #[serde(default)]
     pub is_awaiting_count: bool,
     /// Whether the known problems are from before the latest `--skip`, so that a new pass may not have them.
-    #[serde(default)]
     pub is_retrying: bool,
     /// Removal that waits for an operator.
     pub held: Option<HeldRemoval>,
     /// Whether an operator has refused the removal of copies.
-    #[serde(default)]
     pub is_removal_refused: bool,
     /// Whether the bucket accepts some requests that only MinIO accepts.
-    #[serde(default)]
     pub behaves_like_minio: bool,
     /// Limits for the passes.
     pub throttle: Throttle,
@@ -225,17 +217,14 @@ pub struct ImportStatus {
     /// Settings of the bucket that were changed or left out.
     pub notes: Vec<String>,
     /// Settings and checks that the operator has allowed the import to pass over.
-    #[serde(default)]
     pub skipped: Skips,
     /// Verification of the versions that the last comparison has found, and of those that passes have copied since.
-    #[serde(default)]
     pub proofs: Proofs,
     /// Reason why the passes do not advance. They are retried.
     pub error: Option<String>,
     /// Running pass.
     pub current: Option<Pass>,
     /// Versions that the running pass has handled. The bytes include the parts of unfinished copies.
-    #[serde(default)]
     pub arrived: Tally,
     /// Last complete pass.
     pub last: Option<Pass>,

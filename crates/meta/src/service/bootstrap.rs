@@ -62,7 +62,7 @@ pub fn identify(channel: Channel) -> BoxFuture<'static, Result<Identity, Status>
             cluster,
             is_initialized: response.is_initialized,
             restored_ms: response.restored_ms,
-            apply_version: response.apply_version.max(1),
+            apply_version: response.apply_version,
             members: members
                 .map(|member| (NodeId::new(member.node), member.address))
                 .collect(),

@@ -200,8 +200,8 @@ impl Peers {
         }
     }
 
-    /// Offers the positions of idle groups to a node, and returns the groups that it accepted. A node of an earlier
-    /// release accepts none. Returns `None` if the node does not respond within `timeout`, or is an assumed voter.
+    /// Offers the positions of idle groups to a node, and returns the groups that it accepted. Returns `None` if the
+    /// node does not respond within `timeout`, or is an assumed voter.
     pub(crate) async fn send_node_heartbeat(
         &self,
         node: u64,

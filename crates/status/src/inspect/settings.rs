@@ -65,10 +65,7 @@ pub(super) fn with_present_tiers(
         let own = own
             .map(|(_, view)| view)
             .filter(|view| view.revision.is_some());
-        let is_earlier_release = metadata.nodes().iter().any(|node| {
-            node.replicas.is_ok() && node.settings.is_none() && node.name() == report.name
-        });
-        if let Some(view) = own.or(newest).filter(|_| !is_earlier_release) {
+        if let Some(view) = own.or(newest) {
             report.tiers.clone_from(&view.tiers);
         }
     }
@@ -100,7 +97,7 @@ fn check_pins(nodes: &NodeViews, area: Area) -> Option<Finding> {
     (!differences.is_empty()).then(|| finding.cure_with(cure, SHOW_COMMAND))
 }
 
-/// Returns the kind that monitoring has always watched for a mistake in the settings of an area.
+/// Returns the kind of the finding about a mistake in the settings of an area.
 const fn kind_of(area: Area) -> FindingKind {
     match area {
         Area::Backup => FindingKind::BackupMisconfigured,
@@ -149,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn differing_nodes_are_one_finding_of_the_released_kind() {
+    fn differing_nodes_are_one_finding_of_their_area() {
         let metadata = cluster(["30d", "1s", ""].map(|retention| view(retention, Some(1))));
         let findings = check(&metadata);
         assert_eq!(findings.len(), 1, "{findings:?}");

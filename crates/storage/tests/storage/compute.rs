@@ -29,7 +29,8 @@ const MIB: usize = 1 << 20;
 const CELL_LENS: [usize; 3] = [MIB, MIB, 640];
 const MEMORY_BYTES: u64 = 64 << 20;
 
-/// Three nodes with one disk and one shard each. The last has the services of the first release only.
+/// Three nodes with one disk and one shard each. The last lacks the services of reductions, so it rejects
+/// their calls.
 struct Cluster {
     directory: tempfile::TempDir,
     nodes: Vec<Storage>,
@@ -65,7 +66,6 @@ impl Cluster {
             let peers = Some(client(&nodes, &connectors));
             let compute = Compute::new(pool.clone(), MEMORY_BYTES, peers, &metrics);
             let mut router = Services::new(&metrics).add_service(storage.service());
-            // The last node runs a release without reductions.
             if number < 2 {
                 router = router
                     .add_service(storage.compute_service(compute))
@@ -215,7 +215,7 @@ async fn node_reduces_intact_pieces_and_skips_and_counts_damaged_ones() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn refusals_and_old_releases_leave_the_disk_healthy() {
+async fn refusals_leave_the_disk_healthy() {
     let cluster = Cluster::start().await;
     let small = sum(Some(vec![1 << 20]), None);
     let huge = sum(Some(vec![1 << 30, 2]), Some(vec![1]));

@@ -25,19 +25,14 @@ pub struct Backup {
     /// Path or URL; `None` if no reachable metadata node has one.
     pub location: Option<String>,
     /// Whether this is the backup of everything.
-    #[serde(default)]
     pub is_of_everything: bool,
     /// Whether the state of the backup of everything is not known yet, as after a start or an election.
-    #[serde(default)]
     pub is_starting: bool,
     /// Whether the backup is on the cluster's own disks.
-    #[serde(default)]
     pub is_on_disks: bool,
     /// Bytes that the backup takes on the cluster's disks.
-    #[serde(default)]
     pub stored_bytes: u64,
     /// Number of the backup's files that are not on all members of a placement group.
-    #[serde(default)]
     pub weak_files: u64,
     /// Metadata node that writes the backup.
     pub node: Option<String>,
@@ -53,7 +48,6 @@ pub struct Backup {
     /// Time of the last successful trial restore of the newest snapshot.
     pub verified_ms: Option<u64>,
     /// Checks of all points of the backup of everything.
-    #[serde(default)]
     pub read_back: Option<ReadBack>,
     /// Work in progress.
     #[serde(default, with = "json")]
@@ -61,42 +55,30 @@ pub struct Backup {
     /// Bytes that the work in progress has written or read.
     pub activity_bytes: u64,
     /// Estimate of the bytes of all of the work in progress; 0 if there is none.
-    #[serde(default)]
     pub activity_total_bytes: u64,
     /// Estimate of the time that the work in progress still takes, in milliseconds.
-    #[serde(default)]
     pub time_left_ms: Option<u64>,
     /// Time of the last backup of everything that has replaced a damaged one, while earlier ones are kept.
-    #[serde(default)]
     pub mended_ms: Option<u64>,
     /// Time before which Object Lock keeps anybody from deleting the newest backup of everything; `None` if that is
     /// not locked.
-    #[serde(default)]
     pub locked_until_ms: Option<u64>,
     /// Age in milliseconds at which a point is deleted; `None` if the writer has not reported it.
-    #[serde(default)]
     pub retention_ms: Option<u64>,
     /// Description of the points that stay for longer, such as `14 daily, 12 monthly`.
-    #[serde(default)]
     pub keep: Option<String>,
     /// Use of the place by the backup of everything; `None` until it is measured.
-    #[serde(default)]
     pub space: Option<BackupSpace>,
     /// Bytes that this place still takes; `None` if that is unknown.
-    #[serde(default)]
     pub free_bytes: Option<u64>,
     /// Time in milliseconds after which no backup fits into this place; `None` if that is not in sight.
-    #[serde(default)]
     pub full_in_ms: Option<u64>,
     /// Whether the last backup has failed in a full place, and would fit without the points that only their own, longer
     /// retention keeps.
-    #[serde(default)]
     pub shortening_makes_room: bool,
     /// Whether an operator's order to delete points has not ended yet.
-    #[serde(default)]
     pub is_pruning: bool,
     /// Failure of the last such order.
-    #[serde(default)]
     pub pruning_error: Option<String>,
     /// Time of the last request that the node has received.
     pub requested_ms: Option<u64>,
@@ -107,16 +89,13 @@ pub struct Backup {
     /// Failure of the last attempt to ship the log.
     pub log_error: Option<String>,
     /// Size of the old copies that are kept until the backup has their replacements.
-    #[serde(default)]
     pub held_bytes: u64,
     /// Value of `held_bytes` above which conversions and transitions wait.
-    #[serde(default)]
     pub max_held_bytes: u64,
     /// Former places of the backup of everything, whose points still keep archived objects and master keys.
     #[serde(default)]
     pub former_places: Vec<KnownPlace>,
     /// Parts of the store that no backup covers.
-    #[serde(default)]
     pub not_covered: Vec<BackupGap>,
     /// Problems and warnings, as in `cairn admin status`.
     pub findings: Vec<Finding>,

@@ -92,9 +92,7 @@ fn add_releases(nodes: &mut [NodeStatus], list: Option<&ProcessList>) {
 
 /// Reports the storage nodes that respond, but have stopped calling the leader of the root group.
 pub(crate) fn check_contact(nodes: &[NodeStatus], list: Option<&ProcessList>) -> Vec<Finding> {
-    // During an upgrade, nodes may run a release that does not call regularly.
-    let Some(list) = list.filter(|list| list.is_complete && list.apply_version >= APPLY_VERSION)
-    else {
+    let Some(list) = list.filter(|list| list.is_complete) else {
         return Vec::new();
     };
     let is_cut_off = |node: &&NodeStatus| {
@@ -242,11 +240,10 @@ mod tests {
                     ..gateway(&process(id))
                 }
             });
-        let cut_off = |is_complete, apply_version| -> Vec<String> {
+        let cut_off = |is_complete| -> Vec<String> {
             let list = ProcessList {
                 processes: vec![process(1)],
                 is_complete,
-                apply_version,
                 ..ProcessList::default()
             };
             check_contact(&nodes, Some(&list))
@@ -254,8 +251,7 @@ mod tests {
                 .map(|finding| finding.subject.to_string())
                 .collect()
         };
-        assert_eq!(cut_off(true, APPLY_VERSION), ["node-2"]);
-        assert!(cut_off(false, APPLY_VERSION).is_empty());
-        assert!(cut_off(true, APPLY_VERSION - 1).is_empty());
+        assert_eq!(cut_off(true), ["node-2"]);
+        assert!(cut_off(false).is_empty());
     }
 }
