@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use crate::buckets::Buckets;
 use crate::meta::{MetaClient, MutateError, QueryError};
 
-/// Client for feeds. Clones share everything. Its requests need metadata format 8.
+/// Client for feeds. Clones share everything.
 #[derive(Debug, Clone)]
 pub struct Feeds {
     meta: MetaClient,

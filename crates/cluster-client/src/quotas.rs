@@ -31,7 +31,7 @@ const PAGE_LEN: u16 = 1_000;
 /// Maximum number of buckets whose counters are read at the same time.
 const CONCURRENCY: usize = 16;
 
-/// Client for the quotas of owners. All calls except `usage` need metadata nodes that support format 7.
+/// Client for the quotas of owners.
 #[derive(Debug, Clone)]
 pub struct Quotas {
     buckets: Buckets,

@@ -9,7 +9,7 @@ use prost::Message;
 
 use crate::{DEFAULT_ACCOUNT, Directory, Entity};
 
-/// Topic of an account, in its stored form. Needs metadata format 8. An empty text is an unset attribute.
+/// Topic of an account, in its stored form. An empty text is an unset attribute.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Topic {
     /// Id and name.

@@ -18,7 +18,7 @@ use crate::headers::encryption_mode;
 use crate::{Actor, Destination};
 
 /// Enabled rules of one destination, highest priority first. A subscription stores them as XML, with the
-/// [`Actor`] as the text of `Role`, which gateways from before metadata format 9 leave empty and ignore.
+/// [`Actor`] as the text of `Role`, which is empty in rules from before metadata format 9.
 #[derive(Debug, Default)]
 pub(crate) struct RuleSet(Configuration);
 

@@ -11,8 +11,7 @@ pub const ROOT_STAND_IN: &str = "minio-root";
 pub const MINIO_TAG: &str = "aws:minio";
 
 /// Statement with which a translated policy allows the use of KMS keys, which needs no permission on MinIO. It holds
-/// only for an access that the same policy allows. Gateways before format 10 lack the condition key, so they decide
-/// as with `UNLIMITED_KMS_STATEMENT`.
+/// only for an access that the same policy allows.
 pub const KMS_STATEMENT: &str = r#"{"Action":["kms:Decrypt","kms:GenerateDataKey"],"Condition":{"BoolIfExists":{"cairn:PolicyAllowsObject":["true"]}},"Effect":"Allow","Resource":"*"}"#;
 
 /// Form of `KMS_STATEMENT` in translations that were stored before format 10.

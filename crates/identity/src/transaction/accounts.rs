@@ -11,7 +11,7 @@ use crate::{AccessKey, DEFAULT_ACCOUNT, IdentityError, User, UserKind};
 
 impl Transaction<'_> {
     /// Changes a stored account or one of its keys. A deletion includes the account's records, of which there
-    /// must be fewer than 1,000. Works before metadata format 7, but then without conditions.
+    /// must be fewer than 1,000.
     ///
     /// # Errors
     /// `NameTaken` or `KeyTaken` if an IAM user has the name or the key. The root group checks the rest.
@@ -48,7 +48,7 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Records that something may still name the id of a deleted account. Needs metadata format 9.
+    /// Records that something may still name the id of a deleted account.
     pub fn retire(&mut self, id: &CanonicalId) {
         self.write(self.directory.retired_key(id), &self.now.as_millis());
     }

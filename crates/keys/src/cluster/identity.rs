@@ -42,7 +42,7 @@ impl IdentityKey {
 }
 
 impl ClusterKeys {
-    /// Returns the identity key, and creates it at the first call. That needs metadata format 7.
+    /// Returns the identity key, and creates it at the first call.
     ///
     /// # Errors
     /// The gateways have no common master key, or a metadata request fails.

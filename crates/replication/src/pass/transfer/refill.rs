@@ -125,7 +125,7 @@ impl Pass {
                 Err(CopyError::Refused(_)) if copy.is_archived() => return Ok(()),
                 Err(CopyError::Doubtful(reason)) => {
                     return Err(CopyError::Refused(format!(
-                        "{reason}; only a Cairn with metadata format 10 replaces lost data, so delete version {id} there"
+                        "{reason}; the destination cannot replace lost data, so delete version {id} there"
                     )));
                 }
                 Err(error) => return Err(error),
