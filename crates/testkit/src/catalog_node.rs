@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_catalog::APPLY_VERSION;
+use cairn_catalog::{APPLY_VERSION, adapt_to_version};
 use cairn_runtime::{Clock, Mutex, SharedClock, millis, random, timer_now};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{Command, MutationRequest, Query, Reply, View};
@@ -28,6 +28,7 @@ const START: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 pub struct CatalogNode {
     groups: Arc<Mutex<HashMap<GroupId, Group>>>,
     clock: SharedClock,
+    apply_version: u32,
 }
 
 #[derive(Default)]
@@ -48,16 +49,30 @@ impl CatalogNode {
         Self {
             groups: Arc::default(),
             clock,
+            apply_version: APPLY_VERSION,
         }
+    }
+
+    /// Lets the node apply the rules of an older metadata format, and refuse the mutations that this format lacks.
+    #[must_use]
+    pub fn with_format(mut self, apply_version: u32) -> Self {
+        self.apply_version = apply_version;
+        self
     }
 
     /// Applies a mutation at once.
     ///
     /// # Panics
     /// If the catalog cannot read a row that it has written.
-    pub fn apply(&self, group: GroupId, request: MutationRequest) -> NodeReply<Reply> {
+    pub fn apply(&self, group: GroupId, mut request: MutationRequest) -> NodeReply<Reply> {
+        if let Err(refusal) = adapt_to_version(&mut request.mutation, self.apply_version) {
+            return NodeReply {
+                result: Err(refusal),
+                index: 0,
+            };
+        }
         let command = Command {
-            apply_version: APPLY_VERSION,
+            apply_version: self.apply_version,
             request,
             proposed: self.clock.now(),
             uptime: None,

@@ -110,9 +110,9 @@ impl ClusterManager {
         check_majority_without(node, &metadata)?;
         ChangeError::require_consent(yes, loss_without(node, &metadata).as_slice())?;
         let checked = &layout.topology().meta_nodes;
-        claim
-            .replace(node.id, checked, self.meta.clock().now())
-            .await?;
+        let is_running = metadata.is_up(node.id);
+        let now = self.meta.clock().now();
+        claim.replace(node.id, is_running, checked, now).await?;
         self.change(RootMutation::RetireMeta { node: node.id })
             .await?;
         let is_gone = |_, view: &GroupView<'_>| {
