@@ -453,12 +453,35 @@ mod tests {
         status.disks = vec![status.disks[0].clone(); 500];
         status.findings = vec![FindingKind::DiskOutOfService.about_store("broken"); 500];
         let text = status.text();
-        assert!(text.lines().count() <= 40, "{text}");
+        assert!(text.lines().count() <= 30, "{text}");
         let manual = "\n    Manual: reference/findings.md#disk-out-of-service\n";
         assert_eq!(text.matches(manual).count(), 1, "{text}");
         assert!(text.contains("\n  496 more of the kind disk-out-of-service (see --all)\n"));
         let full = FullStatus(&status).to_string();
         assert_eq!(full.matches("\n  Broken").count(), 500);
         assert_eq!(full.matches("a sync failed").count(), 500);
+    }
+
+    #[test]
+    fn short_status_has_shared_advice_once_and_every_command() {
+        let mut status = example();
+        let problem = |cause: &str, cure: &str, command: &str| {
+            let finding = FindingKind::DiskOutOfService.about_store(cause);
+            finding.cure_with(cure, command)
+        };
+        status.findings = vec![
+            problem("first", "replace it", "replace a"),
+            problem("second", "replace it", "replace b"),
+            problem("third", "replace it", "replace b"),
+            problem("fourth", "mount it", "mount c"),
+        ];
+        let consequence = status.advice(&status.findings[0]).consequence;
+        let expected = format!(
+            "problems:\n  First\n  Second\n  Third\n    {consequence}\n    Replace it:\n      replace a\n      replace b\n  \
+             Fourth\n    {consequence}\n    Mount it:\n      mount c\n    Manual: "
+        );
+        assert!(status.text().starts_with(&expected), "{}", status.text());
+        let full = FullStatus(&status).to_string();
+        assert_eq!(full.matches(&consequence).count(), 4, "{full}");
     }
 }

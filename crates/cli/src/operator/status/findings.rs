@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use cairn_admin_api::status::{ClusterStatus, Finding};
+use cairn_admin_api::status::{Advice, ClusterStatus, Finding};
 use cairn_admin_api::units::{Time, counted};
 
 use super::SHORT_LEN;
@@ -11,7 +11,7 @@ use super::SHORT_LEN;
 /// Amount of findings that a status shows.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Detail {
-    /// The first few of each kind, and only the titles of effects.
+    /// The first few of each kind, with the advice that they share only once, and only the titles of effects.
     Short,
     /// All of them.
     Full,
@@ -31,8 +31,19 @@ pub(super) fn write_problems(
     problems.sort_by_cached_key(|problem| status.advice(problem).known_rank());
     let (first, rest) = shorten(problems, detail);
     for same_kind in first.chunk_by(|problem, next| problem.kind == next.kind) {
-        for problem in same_kind {
-            write_problem(status, f, problem, detail)?;
+        let advised: Vec<_> = same_kind
+            .iter()
+            .map(|problem| (*problem, status.advice(problem)))
+            .collect();
+        for alike in advised.chunk_by(|(_, advice), (_, next)| {
+            detail == Detail::Short
+                && advice.consequence == next.consequence
+                && advice.cure == next.cure
+        }) {
+            write_advice(f, alike)?;
+            if detail == Detail::Short {
+                write_effects(status, f, alike)?;
+            }
         }
         write_manual(f, "    ", same_kind)?;
     }
@@ -83,27 +94,42 @@ pub(super) fn verdict(status: &ClusterStatus) -> String {
     }
 }
 
-fn write_problem(
+/// Writes the causes of problems that have the same consequence and cure, then those two, and each distinct command.
+fn write_advice(f: &mut fmt::Formatter<'_>, alike: &[(&Finding, Advice)]) -> fmt::Result {
+    let Some((_, shared)) = alike.first() else {
+        return Ok(());
+    };
+    let mut commands = Vec::new();
+    for (problem, advice) in alike {
+        let cause = advice.cause.trim_end_matches('.');
+        writeln!(f, "  {}", with_time(cause, problem))?;
+        if let Some(command) = &advice.command
+            && !commands.contains(&command)
+        {
+            commands.push(command);
+        }
+    }
+    writeln!(f, "    {}", shared.consequence)?;
+    if commands.is_empty() {
+        return writeln!(f, "    {}", shared.cure);
+    }
+    writeln!(f, "    {}:", shared.cure.trim_end_matches('.'))?;
+    for command in commands {
+        writeln!(f, "      {command}")?;
+    }
+    Ok(())
+}
+
+/// Writes one line with the titles of the findings that follow from some problems; nothing if none does.
+fn write_effects(
     status: &ClusterStatus,
     f: &mut fmt::Formatter<'_>,
-    problem: &Finding,
-    detail: Detail,
+    causes: &[(&Finding, Advice)],
 ) -> fmt::Result {
-    let advice = status.advice(problem);
-    let cause = advice.cause.trim_end_matches('.');
-    writeln!(f, "  {}", with_time(cause, problem))?;
-    writeln!(f, "    {}", advice.consequence)?;
-    match &advice.command {
-        Some(command) => writeln!(
-            f,
-            "    {}:\n      {command}",
-            advice.cure.trim_end_matches('.')
-        )?,
-        None => writeln!(f, "    {}", advice.cure)?,
-    }
+    let is_listed = |cause: &Finding| causes.iter().any(|(problem, _)| *problem == cause);
     let mut titles = Vec::new();
-    for effect in status.findings.iter().filter(|_| detail == Detail::Short) {
-        if status.cause_of(effect) == Some(problem) {
+    for effect in &status.findings {
+        if status.cause_of(effect).is_some_and(is_listed) {
             let title = status.advice(effect).title;
             if !titles.contains(&title) {
                 titles.push(title);
