@@ -17,10 +17,6 @@ pub use pruning::{
     PRUNE_PATH, PruneOrder, PruneRequest, PruneReview, PrunedPoint, REVIEW_PRUNING_PATH,
 };
 
-/// Reason why a leader without a destination refuses a call.
-pub const NO_DESTINATION: &str =
-    "there is no backup of everything: run `cairn admin config set backup.destination=PLACE`";
-
 /// Request to the backup of everything. It travels as JSON, and so does its `Result<_, ChangeError>`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum BackupCall {

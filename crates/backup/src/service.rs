@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_admin_api::ChangeError;
-use cairn_admin_api::backup::NO_DESTINATION;
+use cairn_admin_api::backup::BackupCall;
 use cairn_admin_api::status::BackupView;
 use cairn_cluster_client::meta::HostedKind;
 use cairn_meta::{HostedService, Meta};
@@ -21,6 +21,12 @@ const TAKEOVER_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Number of those looks, so that a call succeeds right after a change of the settings.
 const TAKEOVER_ATTEMPTS: usize = 40;
+
+const NO_DESTINATION: &str =
+    "there is no backup of everything: run `cairn admin config set backup.destination=PLACE`";
+
+const UNAGREED_DESTINATION: &str =
+    "the metadata nodes have not agreed on backup.destination yet: see `cairn admin status`";
 
 /// Backup of everything of one process. It exists before the metadata is open, so that a node which is starting does
 /// not appear to lack the setting.
@@ -86,10 +92,18 @@ impl BackupService {
     }
 
     async fn serve(&self, request: &[u8]) -> Result<Bytes, ChangeError> {
+        let call = serde_json::from_slice(request);
         if !self.has_destination() {
-            return Err(ChangeError::refused(NO_DESTINATION));
+            return Err(match call {
+                // This call is sent only while a node shows a destination. One that is starting shows its own before the
+                // leader has adopted it.
+                Ok(BackupCall::Request { .. }) => {
+                    ChangeError::Unavailable(UNAGREED_DESTINATION.to_owned())
+                }
+                _ => ChangeError::refused(NO_DESTINATION),
+            });
         }
-        let call = serde_json::from_slice(request).map_err(|_| {
+        let call = call.map_err(|_| {
             ChangeError::refused(
                 "the leader of group 0 runs a release without this request: finish the upgrade",
             )
@@ -130,5 +144,24 @@ impl HostedService for BackupService {
             let served = self.serve(&request).await;
             served.unwrap_or_else(|error| calls::encode(&Err::<(), _>(error)))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn leader_without_a_destination_lets_only_a_request_for_a_backup_be_repeated() {
+        let service = BackupService::new("");
+        let serve = async |call: BackupCall| {
+            let request = serde_json::to_vec(&call).unwrap();
+            service.serve(&request).await.unwrap_err()
+        };
+
+        let error = serve(BackupCall::Request { verifies: false }).await;
+        assert!(matches!(error, ChangeError::Unavailable(_)), "{error}");
+        let error = serve(BackupCall::Look).await;
+        assert!(matches!(error, ChangeError::Refused(_)), "{error}");
     }
 }

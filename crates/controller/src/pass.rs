@@ -180,6 +180,7 @@ impl Pass<'_> {
         let metadata = &resource.metadata;
         status.controller = Some(self.options.name.clone());
         let warning = resource.spec.as_ref().ok().and_then(S::warning);
+        let has_warning = warning.is_some();
         status.conclude(
             metadata.generation,
             problem.map_or(Ok(warning), Err),
@@ -188,7 +189,7 @@ impl Pass<'_> {
         if status == resource.status || self.write_status(resource, &status).await.is_none() {
             return;
         }
-        for event in status.events_since(&resource.status) {
+        for event in status.events_since(&resource.status, has_warning) {
             tracing::info!(kind = S::KIND, resource = %metadata, reason = event.reason, detail = event.message, "changed the status of a resource");
             if let Err(error) = self.api.write_event::<S>(metadata, &event, self.now).await {
                 self.fail_request("create an event", &metadata.namespace, &error);

@@ -82,7 +82,7 @@ pub(crate) async fn apply(
         }
         here => here?,
     };
-    let mut translation = Translation::new(&source, bucket, &here.settings);
+    let mut translation = Translation::new(&source, bucket, &here.settings, stage);
     if !translation.plan.obstacles.is_empty() {
         return Err(ImportError::Refused(translation.plan.obstacles.join("; ")));
     }
@@ -98,11 +98,6 @@ pub(crate) async fn apply(
     }
     let traits = SourceTraits::of(&source);
     let changes = if stage == Stage::End {
-        for note in &mut translation.plan.notes {
-            if let Some((subject, _)) = note.split_once(HELD_BACK) {
-                *note = format!("{subject}in force since the end of the import");
-            }
-        }
         translation.held_back
     } else {
         traits.describe(&mut translation);
@@ -135,7 +130,7 @@ pub(crate) async fn preview(
     }
     let initial = trial.0.get().cloned().unwrap_or_default().into();
     let settings = here.map_or(&initial, |here| &here.settings);
-    let mut translation = Translation::new(&source, bucket, settings);
+    let mut translation = Translation::new(&source, bucket, settings, Stage::Start);
     check_key(engine, &mut translation).await?;
     for rule in std::mem::take(&mut translation.notifications) {
         translation.settled.insert(DocumentKind::Notification);

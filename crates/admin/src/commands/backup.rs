@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cairn_admin_api::ChangeError;
 use cairn_admin_api::backup::{
-    BackupCall, DrillRequest, DrillStep, NO_DESTINATION, PointList, PointsRequest, PruneOrder,
-    PruneRequest, PruneReview,
+    BackupCall, DrillRequest, DrillStep, PointList, PointsRequest, PruneOrder, PruneRequest,
+    PruneReview,
 };
 use cairn_admin_api::status::{BackupGapKind, FindingKind, FullBackup};
 use cairn_admin_api::units::Time;
@@ -42,9 +42,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Time for which a report waits for a look at the place. After it, the report shows the result of the last look.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(3);
-
-const UNAGREED_DESTINATION: &str =
-    "the metadata nodes have not agreed on backup.destination yet: see `cairn admin status`";
 
 /// Request for a new snapshot, or for a trial restore alone.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -231,8 +228,7 @@ async fn try_request(manager: &ClusterManager, body: BackupRequest) -> Result<Ba
     let requested_ms = if views::combine(&metadata).is_some() {
         let verifies = body.is_verify_only;
         let call = BackupCall::Request { verifies };
-        let reply = manager.call_backup(&call).await;
-        reply.map_err(with_shown_destination)?
+        manager.call_backup(&call).await?
     } else {
         request_snapshot(manager, &metadata, body).await?
     };
@@ -244,17 +240,6 @@ async fn try_request(manager: &ClusterManager, body: BackupRequest) -> Result<Ba
         log_error: None,
         ..describe(manager, &metadata).await
     })
-}
-
-/// Converts the leader's error for a request while a node shows a destination. A node that is starting shows its own
-/// destination before the leader has adopted it.
-fn with_shown_destination(error: ChangeError) -> ChangeError {
-    match error {
-        ChangeError::Refused(reason) if reason == NO_DESTINATION => {
-            ChangeError::Unavailable(UNAGREED_DESTINATION.to_owned())
-        }
-        other => other,
-    }
 }
 
 /// Passes a request to the backup of the metadata, and returns its time.
@@ -369,18 +354,5 @@ async fn read<T: DeserializeOwned>(admin: &Admin, call: &BackupCall) -> Result<T
     match admin.manager.call_backup(call).await {
         Err(ChangeError::Incomplete(reason)) => Err(ChangeError::Unavailable(reason)),
         result => result,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn request_is_repeated_until_the_leader_has_the_destination_that_a_node_shows() {
-        let is_repeated =
-            |reason: &str| is_temporary(&with_shown_destination(ChangeError::refused(reason)));
-        assert!(is_repeated(NO_DESTINATION));
-        assert!(!is_repeated("the place belongs to another store"));
     }
 }

@@ -190,8 +190,9 @@ impl Status {
         }];
     }
 
-    /// Returns the events that describe the change from `before` to this status.
-    pub(crate) fn events_since(&self, before: &Self) -> Vec<Event> {
+    /// Returns the events that describe the change from `before` to this status. `has_warning` is whether the resource has
+    /// a warning about a prefix.
+    pub(crate) fn events_since(&self, before: &Self, has_warning: bool) -> Vec<Event> {
         let mut events = Vec::new();
         if let Some(key) = &self.access_key
             && self.access_key != before.access_key
@@ -218,7 +219,7 @@ impl Status {
             && (before.ready())
                 .is_none_or(|old| old.reason != ready.reason || old.message != ready.message)
         {
-            let is_doubtful = ready.reason == READY && ready.message != MATCHES;
+            let is_doubtful = ready.reason == READY && has_warning;
             let reason = if is_doubtful {
                 "DoubtfulPrefix"
             } else {
@@ -263,12 +264,12 @@ mod tests {
     #[test]
     fn new_generation_with_the_same_outcome_is_neither_transition_nor_event() {
         let first = concluded(&Status::default(), 1, None);
-        assert_eq!(first.events_since(&Status::default()).len(), 1);
+        assert_eq!(first.events_since(&Status::default(), false).len(), 1);
         let second = concluded(&first, 2, None);
         assert!(second.is_ready(2));
         let time = &second.conditions[0].last_transition_time;
         assert_eq!(time, "1970-01-01T00:00:01Z");
-        assert!(second.events_since(&first).is_empty());
+        assert!(second.events_since(&first, false).is_empty());
     }
 
     #[test]
@@ -285,8 +286,8 @@ mod tests {
             reason: "DoubtfulPrefix".to_owned(),
             message: "Cairn matches the resource, but the prefix is odd".to_owned(),
         };
-        assert_eq!(status.events_since(&Status::default()), [expected]);
-        assert!(status.events_since(&status).is_empty());
+        assert_eq!(status.events_since(&Status::default(), true), [expected]);
+        assert!(status.events_since(&status, true).is_empty());
     }
 
     #[test]
@@ -294,7 +295,7 @@ mod tests {
         let ready = concluded(&Status::default(), 1, None);
         let outage = Some(Problem::store_unavailable());
         assert_eq!(concluded(&ready, 1, outage.clone()), ready);
-        let events = concluded(&ready, 2, outage).events_since(&ready);
+        let events = concluded(&ready, 2, outage).events_since(&ready, false);
         assert_eq!(events[0].reason, "StoreUnavailable");
         assert!(events[0].is_warning);
     }
@@ -304,7 +305,10 @@ mod tests {
         let ready = concluded(&Status::default(), 1, None);
         let pending = concluded(&ready, 1, Some(Problem::revocation_pending()));
         assert!(!pending.is_ready(1));
-        assert_eq!(pending.events_since(&ready)[0].reason, "RevocationPending");
+        assert_eq!(
+            pending.events_since(&ready, false)[0].reason,
+            "RevocationPending"
+        );
         assert!(concluded(&pending, 1, None).is_ready(1));
     }
 }

@@ -33,6 +33,25 @@ const GRANT_STAYS_PUBLIC: &str = "The policy was stored, but another of its stat
 const ACL_STAYS_PUBLIC: &str = "The policy was changed, but the bucket stays public through its ACL, which `mc anonymous set` \
                                 cannot withdraw. Run `cairn admin bucket private BUCKET`, or set the ACL `private`.";
 
+/// Reason why a bucket stays public after a withdrawal by `mc`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StaysPublic {
+    ImportedGrant,
+    OtherStatement,
+    Acl,
+}
+
+impl StaysPublic {
+    fn error(self) -> ApiError {
+        let message = match self {
+            Self::ImportedGrant => STAYS_PUBLIC,
+            Self::OtherStatement => GRANT_STAYS_PUBLIC,
+            Self::Acl => ACL_STAYS_PUBLIC,
+        };
+        S3Error::with_message(Code::InvalidBucketState, message).into()
+    }
+}
+
 /// Returns the bucket policy, byte for byte as it was stored. Only `mc` gets one from MinIO in a form that it can edit.
 pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
     let current = bucket_settings::read(context).await?;
@@ -71,7 +90,7 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     }
     let failure =
         withdrawal_failure(context, Some((&input.bucket, text.as_str(), &policy))).await?;
-    if failure == Some(GRANT_STAYS_PUBLIC) {
+    if failure == Some(StaysPublic::OtherStatement) {
         // Without the line break, a second `set none` would send the stored text, and pass for a repeated `set-json`.
         text.push('\n');
         if parse(context, &input.bucket, &text).is_ok()
@@ -87,8 +106,8 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     })
     .await?;
     // The error follows the change, so that the grants which `mc` could withdraw are gone.
-    if let Some(message) = failure {
-        return Err(S3Error::with_message(Code::InvalidBucketState, message).into());
+    if let Some(reason) = failure {
+        return Err(reason.error());
     }
     Ok(with_index(index, bucket_policy_stored()))
 }
@@ -97,8 +116,8 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
 pub(super) async fn delete(context: OperationContext<'_>) -> OperationResult {
     let failure = withdrawal_failure(context, None).await?;
     let index = bucket_settings::change(context, |_| Ok(SettingChange::Policy(None))).await?;
-    if let Some(message) = failure {
-        return Err(S3Error::with_message(Code::InvalidBucketState, message).into());
+    if let Some(reason) = failure {
+        return Err(reason.error());
     }
     Ok(with_index(index, setting_removed()))
 }
@@ -117,12 +136,12 @@ pub(super) async fn status(context: OperationContext<'_>) -> OperationResult {
     Ok(with_index(current.index, response))
 }
 
-/// Returns the error's message if `mc` would report success for a withdrawal after which the bucket stays public. `sent`
+/// Returns the reason if `mc` would report success for a withdrawal after which the bucket stays public. `sent`
 /// is the bucket with the text and the parsed form of its new policy, or `None` for a deletion.
 async fn withdrawal_failure(
     context: OperationContext<'_>,
     sent: Option<(&BucketName, &str, &Policy)>,
-) -> Result<Option<&'static str>, ApiError> {
+) -> Result<Option<StaysPublic>, ApiError> {
     if !context.compatibility().reports_failed_withdrawals() {
         return Ok(None);
     }
@@ -136,12 +155,12 @@ async fn withdrawal_failure(
         (None, _) => true,
         (Some(_), None) => false,
         (Some((_, text, _)), Some(stored)) if is_failed_withdrawal(stored, text) => {
-            return Ok(Some(STAYS_PUBLIC));
+            return Ok(Some(StaysPublic::ImportedGrant));
         }
         (Some((bucket, text, _)), Some(stored))
             if reports_grants && leaves_public_grant(stored, text, bucket) =>
         {
-            return Ok(Some(GRANT_STAYS_PUBLIC));
+            return Ok(Some(StaysPublic::OtherStatement));
         }
         (Some((_, text, policy)), Some(stored)) => {
             !policy.is_public() && adds_no_statement(stored, text)
@@ -150,7 +169,7 @@ async fn withdrawal_failure(
     let has_public_acl = rules.ownership.has_acls()
         && rules.acl.is_public()
         && !rules.public_access.ignore_public_acls;
-    Ok((closes_policy && has_public_acl).then_some(ACL_STAYS_PUBLIC))
+    Ok((closes_policy && has_public_acl).then_some(StaysPublic::Acl))
 }
 
 /// Decodes a policy from UTF-8 or UTF-16. The policy is stored as UTF-8 without a byte-order mark.

@@ -16,7 +16,7 @@ use super::transition::refuse;
 use super::{Control, RefusedBucket, parse, stored, update};
 use crate::{ImportError, Job, Phase, SourceTraits};
 
-/// Note in the job of a bucket that was made an ordinary one.
+/// Note in the job of a bucket that was made an ordinary one. Jobs store it, so it must not change.
 const NOTE: &str = "requests: the bucket was made an ordinary one, so it no longer accepts what only its source accepted";
 
 type Decision = fn(Compatibility) -> bool;

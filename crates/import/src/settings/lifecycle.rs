@@ -10,7 +10,7 @@ use cairn_types::settings::{DocumentKind, SettingChange};
 use http::HeaderMap;
 
 use super::translation::{Translation, Untranslatable};
-use super::{HELD_BACK, xml};
+use super::xml;
 
 const NONCURRENT: &str = "NoncurrentVersionExpiration";
 
@@ -59,13 +59,15 @@ pub(super) fn translate(
         .get(MINIMUM_SIZE_HEADER)
         .and_then(|value| value.to_str().ok());
     let document = Some(parse(&rules, minimum_size)?.to_document()?);
-    translation.held_back.push(SettingChange::Document {
+    let change = SettingChange::Document {
         kind: DocumentKind::Lifecycle,
         document,
-    });
-    translation.note(format!(
-        "lifecycle: {HELD_BACK}, so that no rule acts on an incomplete history"
-    ));
+    };
+    translation.hold_back(
+        change,
+        "lifecycle:",
+        "no rule acts on an incomplete history",
+    );
     Ok(())
 }
 

@@ -13,6 +13,7 @@ use cairn_types::settings::{
 };
 use http::Method;
 
+use super::Stage;
 use super::read::{REQUESTS, Reading, Setting, SourceSettings};
 use super::translation::Translation;
 
@@ -252,7 +253,7 @@ fn responses_become_the_expected_changes_notes_and_obstacles() {
                 .collect(),
             readings: [(setting, reading)].into(),
         };
-        let result = describe(&Translation::new(&source, &bucket, &here));
+        let result = describe(&Translation::new(&source, &bucket, &here, Stage::Start));
         assert_eq!(result.is_empty(), expected.is_empty(), "{case}\n{result}");
         for line in expected {
             assert_eq!(
@@ -328,7 +329,7 @@ fn ways_into_an_existing_bucket_are_removed_or_named() {
         ]
         .into(),
     };
-    let mut translation = Translation::new(&source, &bucket, &here);
+    let mut translation = Translation::new(&source, &bucket, &here, Stage::Start);
 
     super::leftovers::review(&mut translation, &owner);
 

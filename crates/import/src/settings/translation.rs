@@ -24,7 +24,7 @@ use cairn_types::version::Versioning;
 use serde::Deserialize;
 
 use super::read::{Reading, Setting, SourceSettings};
-use super::{HELD_BACK, lifecycle, notifications, policy, xml};
+use super::{HELD_BACK, Stage, lifecycle, notifications, policy, xml};
 use crate::error::plain;
 use crate::plan::BucketPlan;
 
@@ -46,6 +46,7 @@ pub(super) struct Translation<'a> {
     /// Whether the policy becomes as it is at the source.
     pub(super) is_policy_settled: bool,
     pub(super) plan: BucketPlan,
+    stage: Stage,
 }
 
 /// Reason why a setting cannot be carried over.
@@ -76,6 +77,7 @@ impl<'a> Translation<'a> {
         source: &'a SourceSettings,
         bucket: &'a BucketName,
         here: &'a BucketSettings,
+        stage: Stage,
     ) -> Self {
         let mut translation = Self {
             source,
@@ -88,6 +90,7 @@ impl<'a> Translation<'a> {
             settled: BTreeSet::new(),
             is_policy_settled: false,
             plan: BucketPlan::default(),
+            stage,
         };
         for (setting, reading) in &source.readings {
             translation.add(*setting, reading);
@@ -105,6 +108,16 @@ impl<'a> Translation<'a> {
         if !self.plan.notes.contains(&text) {
             self.plan.notes.push(text);
         }
+    }
+
+    /// Adds a change for the end of the import, with a note that begins with `subject`. `purpose` is that of the delay.
+    pub(super) fn hold_back(&mut self, change: SettingChange, subject: &str, purpose: &str) {
+        self.held_back.push(change);
+        self.note(if self.stage == Stage::End {
+            format!("{subject} in force since the end of the import")
+        } else {
+            format!("{subject} {HELD_BACK}, so that {purpose}")
+        });
     }
 
     /// Whether the bucket here has exactly this document.
@@ -349,13 +362,15 @@ impl<'a> Translation<'a> {
             .into_iter()
             .find(|bytes| *bytes > 0)
         {
-            self.note(format!(
-                "quota: {bytes} bytes, {HELD_BACK}, so that every version fits"
-            ));
-            self.held_back.push(SettingChange::Quota(Quota {
+            let change = SettingChange::Quota(Quota {
                 bytes: Some(bytes),
                 ..self.here.quota
-            }));
+            });
+            self.hold_back(
+                change,
+                &format!("quota: {bytes} bytes,"),
+                "every version fits",
+            );
         }
     }
 }

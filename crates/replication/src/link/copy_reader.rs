@@ -13,7 +13,7 @@ use super::Link;
 use crate::error::CopyError;
 use crate::{headers, source};
 
-/// Beginning of the reason for a copy whose bytes are lost. The states of versions store it.
+/// Beginning of the reason for a copy whose bytes are lost. The states of versions store it, so it must not change.
 pub(crate) const UNREADABLE: &str = "the destination cannot read its copy";
 
 /// Number of bytes that one request reads.
