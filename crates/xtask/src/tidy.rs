@@ -7,6 +7,7 @@
 //! deliberate evasion.
 
 mod absences;
+mod circles;
 mod docs;
 mod error_texts;
 mod features;
@@ -67,6 +68,7 @@ pub fn check_workspace(root: &Path) -> io::Result<Vec<Finding>> {
     let checks = [
         layers::check,
         modules::check,
+        circles::check,
         absences::check,
         error_texts::check,
         shape::check,

@@ -1,4 +1,4 @@
-//! Finds code that searches the text of an error. Rewording a message must not change what a program does.
+//! Finds code that searches or compares the text of an error. Rewording a message must not change what a program does.
 
 use super::source::Source;
 use super::{Finding, Tree};
@@ -31,6 +31,7 @@ const SERVER: &str = "the other server sends no code for this error";
 const STORED: &str =
     "stored records have only this text, which is a constant and must never change";
 const REPETITION: &str = "only keeps a text from being shown twice, whatever its words are";
+const CODE: &str = "the text is a code, which is part of an interface";
 const NO_ERROR: &str = "the text is no error";
 
 /// Allowed searches: the file below `crates/`, a part of the line, and the reason.
@@ -49,20 +50,59 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("controller/src/pass/access.rs", "ownerRef", SERVER),
     ("keys/src/vault.rs", "StatusCode::BAD_REQUEST", SERVER),
     ("keys/src/vault/token.rs", "invalid token", SERVER),
-    ("import/src/settings.rs", "HELD_BACK", STORED),
+    ("remote/src/tls.rs", "CaUsedAsEndEntity", "rustls passes on this error of webpki without its type"),
+    ("import/src/control/ordinary.rs", "NOTE", STORED),
     ("import/src/worker.rs", "HELD_BACK", STORED),
     ("replication/src/pass/version.rs", "UNREADABLE", STORED),
     ("cli/src/operator/backup.rs", "message.contains(error)", REPETITION),
     ("cluster-client/src/shards.rs", "disk.path", REPETITION),
     ("console/src/error.rs", "message.contains(detail)", REPETITION),
+    ("controller/src/resource/status.rs", "READY", CODE),
+    ("s3-client/src/retries.rs", "rate-limit", CODE),
     ("access-admin/src/grants/source.rs", " of group ", NO_ERROR),
     ("cli/src/help.rs", "cairn admin ", NO_ERROR),
     ("import/src/secret.rs", "PRIVATE KEY", NO_ERROR),
 ];
 
+/// Script that chooses the source of a cluster's recovery by the output of `restore-metadata --dry-run`.
+const RECOVERY_SCRIPT: &str = "deploy/package/cluster/parts/ways.sh";
+
+/// Words that `RECOVERY_SCRIPT` searches for, each after the file below `crates/` that writes them.
+#[rustfmt::skip]
+const SCRIPT_SEARCHES: &[(&str, &str)] = &[
+    ("backup/src/places/disks/found.rs", " of its disks"),
+    ("backup/src/restore/copies.rs", "is readable and newer than the backup"),
+    ("backup/src/restore/disks.rs", "found no disk"),
+    ("backup/src/restore/disks.rs", "may hide newer changes"),
+    ("backup/src/restore/report.rs", "Would restore"),
+    ("backup/src/restore/report.rs", "with the changes up to "),
+    ("backup/src/restore/report.rs", "Loss"),
+    ("meta/src/restore.rs", "no storage disk has joined"),
+];
+
 /// Checks the code of all crates, without their tests and without these tools.
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
-    check_with(tree, EXCEPTIONS)
+    let mut found = check_with(tree, EXCEPTIONS);
+    found.extend(check_script(tree, SCRIPT_SEARCHES));
+    found
+}
+
+/// Finds words that only one of `RECOVERY_SCRIPT` and their writer still has.
+fn check_script(tree: &Tree, searches: &[(&str, &str)]) -> Vec<Finding> {
+    let script = tree.file(RECOVERY_SCRIPT).map_or("", |file| &file.text);
+    let mut found = Vec::new();
+    for (path, words) in searches {
+        let path = format!("crates/{path}");
+        let source = tree.file(&path).and_then(|file| file.source.as_ref());
+        let is_written = source.is_some_and(|source| source.literals().contains(words));
+        if !is_written || !script.contains(words) {
+            let message = format!(
+                "`{RECOVERY_SCRIPT}` depends on the words `{words}`: change both files and `tidy/error_texts.rs`"
+            );
+            found.push(Finding::at(&path, message));
+        }
+    }
+    found
 }
 
 fn check_with(tree: &Tree, exceptions: &[(&str, &str, &str)]) -> Vec<Finding> {
@@ -73,7 +113,7 @@ fn check_with(tree: &Tree, exceptions: &[(&str, &str, &str)]) -> Vec<Finding> {
             continue;
         }
         let lines: Vec<&str> = file.text.lines().collect();
-        for number in searching_lines(source) {
+        for number in [searching_lines(source), comparing_lines(source)].concat() {
             let line = lines.get(number - 1).unwrap_or(&"");
             let applies = |(path, part, _): &(&str, &str, &str)| {
                 file.path.strip_prefix("crates/") == Some(path) && line.contains(part)
@@ -144,6 +184,29 @@ fn searching_lines(source: &Source) -> Vec<usize> {
     numbers
 }
 
+/// Returns the numbers of the lines that compare the text of an error with a string or a constant.
+fn comparing_lines(source: &Source) -> Vec<usize> {
+    let mut numbers = Vec::new();
+    for (number, (code, literals)) in
+        (1..).zip(source.code().lines().zip(source.literals().lines()))
+    {
+        let operators = code.match_indices("== ").chain(code.match_indices("!= "));
+        for (at, operator) in operators {
+            let (left, right) = code.split_at(at + operator.len());
+            let value = right.strip_prefix("Some(").unwrap_or(right);
+            let column = code.chars().count() - value.chars().count();
+            let is_string = literals.chars().nth(column) == Some('"');
+            let name = value.split(|letter| !is_word(letter)).next().unwrap_or("");
+            let is_constant =
+                name.starts_with(char::is_uppercase) && !name.contains(char::is_lowercase);
+            if (is_string || is_constant) && names_error(left) && !source.is_test_line(number) {
+                numbers.push(number);
+            }
+        }
+    }
+    numbers
+}
+
 /// Whether a literal has two words with a space between them.
 fn has_words(literal: &str) -> bool {
     let letters: Vec<char> = literal.chars().collect();
@@ -186,6 +249,9 @@ mod tests {
             "error_chain(&error).contains(WORDS)",
             r#"status.log_error.split_once(": ")"#,
             r#"text.replace("master key", "key")"#,
+            "Refused(reason) if reason == NO_DESTINATION => {}",
+            "failure != Some(STAYS_PUBLIC)",
+            r#"/* é */ cause.to_string() == "lost""#,
             &format!("let a = \"drain it {NOTE_START} --wait]\";"),
         ] {
             assert_eq!(count("crates/a/src/lib.rs", code, &[]), 1, "{code}");
@@ -200,10 +266,23 @@ mod tests {
             "message.trim_end_matches('.')",
             r#"reason.replace(char::is_control, "a b")"#,
             "reasons.contains(&reason)",
+            "old.message != new.message",
+            "reason == Reason::Lost",
             r#"// message.contains("the metadata")"#,
         ] {
             assert_eq!(count("crates/a/src/lib.rs", code, &[]), 0, "{code}");
         }
+    }
+
+    #[test]
+    fn words_that_the_script_searches_for_must_stay_in_both_files() {
+        let count = |script, code| {
+            let tree = Tree::made_of(&[(RECOVERY_SCRIPT, script), ("crates/a/src/lib.rs", code)]);
+            check_script(&tree, &[("a/src/lib.rs", "no disk")]).len()
+        };
+        assert_eq!(count("grep 'no disk'", r#"bail!("found no disk")"#), 0);
+        assert_eq!(count("grep 'no disk'", r#"bail!("lost") // no disk"#), 1);
+        assert_eq!(count("grep lost", r#"bail!("found no disk")"#), 1);
     }
 
     #[test]
