@@ -104,6 +104,10 @@ fn disks_alone_restore_all_metadata_after_an_election_a_drain_and_the_loss_of_a_
     let second = verify_backup(&cluster);
     assert_eq!(second["snapshot_ms"], first["snapshot_ms"]);
     cluster.run(&["add", "storage"]);
+    assert_refused(
+        &cluster.admin(&["node", "remove", "storage-1"]),
+        "use the disks",
+    );
     cluster.run(&["remove", "storage-1"]);
     json(&cluster, &["repair", "--wait"], 0);
     cluster.run(&["down"]);

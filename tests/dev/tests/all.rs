@@ -41,6 +41,7 @@ mod listings;
 mod load;
 mod master_key;
 mod master_key_objects;
+mod metadata_backup;
 mod metadata_damage;
 mod metadata_full;
 mod metrics;

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_meta::{BackupConfig, BackupStore, MetaConfig};
-use cairn_rpc::proto::meta::{BackupStatus, StatusRequest, TransferLeaderRequest};
+use cairn_rpc::proto::meta::{
+    BackupStatus, RequestBackupRequest, StatusRequest, TransferLeaderRequest,
+};
 use cairn_runtime::Mutex;
 use futures::future::join_all;
 use tokio::sync::RwLock;
@@ -68,6 +70,18 @@ impl Place {
         let copy = Self::default();
         copy.files.lock().clone_from(&self.files.lock());
         Arc::new(copy)
+    }
+
+    /// Damages the last file whose name has this end.
+    fn flip_bit(&self, end: &str) {
+        let mut files = self.files.lock();
+        let (_, file) = files
+            .iter_mut()
+            .rfind(|(name, _)| name.ends_with(end))
+            .unwrap();
+        let mut bytes = file.to_vec();
+        *bytes.first_mut().unwrap() ^= 1;
+        *file = bytes.into();
     }
 
     /// Returns the names of the snapshots that were begun.
@@ -234,4 +248,47 @@ async fn backup_with_a_gap_covers_nothing_until_it_has_a_new_snapshot() {
     assert_eq!(coverage().await, (false, 0));
     drop(gate);
     eventually("it is current", async || coverage().await == (true, 2)).await;
+}
+
+/// Requests a trial restore, and returns the state of the backup after it.
+async fn verify(node: &Running) -> BackupStatus {
+    let request = RequestBackupRequest {
+        is_verify_only: true,
+    };
+    let reply = node.client().request_backup(request).await;
+    let requested_ms = reply.unwrap().into_inner().requested_ms;
+    eventually("the request is served", async || {
+        view(node).await.served_ms >= requested_ms
+    })
+    .await;
+    view(node).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_snapshot_fails_its_trial_restore_and_is_replaced() {
+    let dir = tempfile::tempdir().unwrap();
+    let net = Net::default();
+    let place = Arc::new(Place::default());
+    let node = start_cluster(dir.path(), &[1], &net, &place)
+        .await
+        .remove(0);
+    eventually("it has a snapshot", async || {
+        view(&node).await.restorable_ms > 0
+    })
+    .await;
+    assert_eq!(verify(&node).await.served_error, "");
+    let damaged = place.snapshots().await;
+    place.flip_bit("/0001-00000000");
+
+    let error = verify(&node).await.served_error;
+
+    assert!(error.contains("checksum"), "{error}");
+    let mended = verify(&node).await;
+    assert_eq!(mended.served_error, "");
+    assert!(mended.verified_ms > 0);
+    let snapshots = place.snapshots().await;
+    assert!(
+        snapshots.len() == 1 && snapshots != damaged,
+        "{snapshots:?}"
+    );
 }

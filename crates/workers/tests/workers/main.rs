@@ -13,5 +13,6 @@ mod large_pool;
 mod lease;
 mod lifecycle;
 mod metadata;
+mod moves;
 mod retirement;
 mod topology;

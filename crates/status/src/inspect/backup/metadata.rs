@@ -301,4 +301,24 @@ mod tests {
         assert_eq!(kind(90_000, 60_000, 1), Some(FindingKind::BackupFailing));
         assert_eq!(kind(90_000, 45_000, 0), Some(FindingKind::BackupMissing));
     }
+
+    #[test]
+    fn old_copies_cause_a_warning_only_while_the_backup_is_not_current() {
+        let message = |restorable_ms, is_hold_full| {
+            let writer = MetaBackup {
+                now_ms: 200_000,
+                restorable_ms,
+                writing_since_ms: 1,
+                held_bytes: 1,
+                is_hold_full,
+                ..MetaBackup::default()
+            };
+            let mut found = findings(&MetadataReport::default(), &writer).into_iter();
+            let holding = found.find(|finding| finding.kind == FindingKind::BackupHolding);
+            holding.map(|finding| finding.message)
+        };
+        assert_eq!(message(200_000, true), None);
+        assert!(message(1, false).unwrap().contains("will wait"));
+        assert!(message(0, true).unwrap().contains("are waiting"));
+    }
 }

@@ -151,6 +151,11 @@ fn restore_follows_a_successor_but_does_not_choose_between_histories() {
             .stdout
             .contains("cairn recover --real")
     );
+    let refused = copy.admin(&["backup", "now"]);
+    assert!(
+        refused.stderr.contains("cairn recover --real"),
+        "{refused:?}"
+    );
     run(&copy, "promote", 0);
     wait_for_backup(&copy, |backup| backup["restorable_ms"].is_u64());
     write(&copy, "copied");
