@@ -45,7 +45,7 @@ const FAILURE_GRACE: Duration = Duration::from_mins(10);
 /// Number of runs that must have failed in a row before the failure counts as lasting.
 const LASTING_RUNS_MIN: u32 = 3;
 
-/// Longest interval of a job whose failure lasts, so that its finding ends soon after the cause.
+/// Longest interval or backoff of a job whose failure lasts, so that its finding ends soon after the cause.
 const RECOVERY_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Shortest time between two warnings of one job about failures in a row.
@@ -61,7 +61,8 @@ type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 pub enum Outcome {
     /// The work has succeeded.
     Done,
-    /// The work is not due. The run is not counted, and a failing job stays failing.
+    /// The work is not due. The run is not counted, and a failing job stays failing. So failed work must be due again
+    /// within a minute.
     NotDue,
     /// This process has no such work at present, for example as a follower or between two scrubs. The run is not
     /// counted, and the job is no longer failing.
@@ -72,7 +73,10 @@ pub enum Outcome {
 
 /// Error of a run with all its causes, as text. Any error or text converts to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Failure(String);
+pub struct Failure {
+    message: String,
+    has_own_finding: bool,
+}
 
 /// Wait between the end of a run and the start of the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -150,13 +154,26 @@ struct FailureStreak {
 impl Failure {
     /// Creates the failure of one part of a run, such as `bucket photos`.
     pub fn of(part: impl Display, cause: impl Into<Self>) -> Self {
-        Self(format!("{part}: {}", cause.into().0))
+        let mut failure = cause.into();
+        failure.message = format!("{part}: {}", failure.message);
+        failure
+    }
+
+    /// Marks a failure that leads to a more exact finding. The job is listed as failing, but is not in
+    /// [`lasting_failures`]. A run with several failures should return one without this mark.
+    #[must_use]
+    pub fn with_own_finding(mut self) -> Self {
+        self.has_own_finding = true;
+        self
     }
 }
 
 impl<E: Into<Box<dyn Error>>> From<E> for Failure {
     fn from(error: E) -> Self {
-        Self(error_chain(error.into().as_ref()))
+        Self {
+            message: error_chain(error.into().as_ref()),
+            has_own_finding: false,
+        }
     }
 }
 
@@ -250,7 +267,7 @@ impl<G: WatchedGroups> Job<G> {
         self
     }
 
-    /// Leaves the job out of [`lasting_failures`], because each of its failures leads to a more exact finding.
+    /// Applies [`Failure::with_own_finding`] to all failures of the job.
     pub fn with_own_finding(mut self) -> Self {
         self.has_own_finding = true;
         self
@@ -346,8 +363,8 @@ impl<G: WatchedGroups> Job<G> {
                     backoff.reset();
                 }
             }
-            Err(Failure(error)) => {
-                self.report_failure(&error);
+            Err(failure) => {
+                self.report_failure(&failure);
                 self.run.groups.mark_changed();
                 let delay = self.backoff.as_mut().map(Backoff::next_delay);
                 self.run.next_wait = self.run.next_wait.or(delay.map(Interval::Pause));
@@ -357,7 +374,8 @@ impl<G: WatchedGroups> Job<G> {
     }
 
     /// Logs a failure once, and marks the job when its failures have lasted.
-    fn report_failure(&mut self, error: &str) {
+    fn report_failure(&mut self, failure: &Failure) {
+        let error = failure.message.as_str();
         let now = timer_now();
         let streak = self.streak.get_or_insert(FailureStreak {
             began: now,
@@ -366,14 +384,21 @@ impl<G: WatchedGroups> Job<G> {
             is_lasting: false,
         });
         streak.runs = streak.runs.saturating_add(1);
+        if self.has_own_finding || failure.has_own_finding {
+            // Only the failures after this one can last.
+            streak.began = now;
+            streak.runs = 0;
+            streak.is_lasting = false;
+            self.entry.set_lasting(false);
+        }
         let has_lasted =
             streak.runs >= LASTING_RUNS_MIN && now >= streak.began + polling::scaled(FAILURE_GRACE);
         let may_warn = streak
             .warned_at
             .is_none_or(|at| now >= at + WARNING_INTERVAL);
-        if has_lasted && !streak.is_lasting && !self.has_own_finding {
+        if has_lasted && !streak.is_lasting {
             streak.is_lasting = true;
-            self.entry.mark_lasting();
+            self.entry.set_lasting(true);
             tracing::warn!(job = self.name, error, "job keeps failing");
         } else if may_warn && let Some(message) = self.warning {
             streak.warned_at = Some(now);
@@ -385,12 +410,11 @@ impl<G: WatchedGroups> Job<G> {
 
     /// Returns the end of the next wait; `None` if there is no wait.
     fn deadline(&self) -> Option<Instant> {
-        let mut usual = self.interval;
+        let mut interval = self.run.next_wait.unwrap_or(self.interval);
         let is_lasting = self.streak.as_ref().is_some_and(|streak| streak.is_lasting);
-        if is_lasting && usual.duration() > RECOVERY_INTERVAL {
-            usual = Interval::ScaledBeat(RECOVERY_INTERVAL);
+        if is_lasting && interval.duration() > RECOVERY_INTERVAL {
+            interval = Interval::ScaledBeat(RECOVERY_INTERVAL);
         }
-        let interval = self.run.next_wait.unwrap_or(usual);
         if interval == Interval::NONE && self.run.shortest_wait.is_zero() {
             return None;
         }

@@ -39,6 +39,7 @@ use cairn_crypto::KeyId;
 use cairn_identity::IdentityService;
 use cairn_master_key::reports_of;
 use cairn_rpc::tls::Tls;
+use cairn_runtime::Mutex;
 use cairn_types::cluster::StorageNode;
 use futures::future::{BoxFuture, try_join_all};
 use tokio::sync::watch;
@@ -73,6 +74,7 @@ pub struct Inspector {
     acceptances: Arc<keys::root::Acceptances>,
     feeds: feeds::ReportCache,
     denials: DenialSearch,
+    explanations: Arc<Mutex<processes::jobs::Explanations>>,
     /// Source of the policies that are searched for mistakes. Without it, none are.
     pub identities: Option<IdentityService>,
     /// Compares the disks with the metadata.
@@ -116,6 +118,7 @@ impl Inspector {
             acceptances: Arc::default(),
             feeds: feeds::ReportCache::default(),
             denials: DenialSearch::default(),
+            explanations: Arc::default(),
             identities: None,
             surveyor: Surveyor::new(Blobs::new(meta.clone()), shards.clone()),
             meta,
@@ -203,7 +206,9 @@ impl Inspector {
             .findings
             .extend(census::check_age(&status, self.uptime()));
         backup::restore::add(&mut status, restore.as_ref());
-        processes::jobs::remove_explained(&mut status.findings);
+        self.explanations
+            .lock()
+            .remove_explained(&mut status.findings, self.meta.clock().monotonic());
         let problems = status.findings.iter().filter(|finding| !finding.warning);
         status.problems = problems.map(|problem| problem.message.clone()).collect();
         status

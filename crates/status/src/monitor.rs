@@ -45,6 +45,9 @@ const HEALTH_GRACE: Duration = Duration::from_mins(1);
 /// Pause before each look for a due sample of usage. A server that lives for a shorter time stores none.
 const HISTORY_INTERVAL: Duration = Duration::from_mins(5);
 
+/// Pause after a failure to store a sample of usage.
+const HISTORY_RETRY_INTERVAL: Duration = Duration::from_mins(1);
+
 /// Findings that are logged when they appear, because they concern the configuration of this process.
 const LOGGED_KINDS: [FindingKind; 2] = [FindingKind::MasterKey, FindingKind::RootKeysDiffer];
 
@@ -228,18 +231,19 @@ impl Monitor {
             Interval::ScaledBeat(CHECK_INTERVAL),
             NoGroups,
             DiskNeed::Awake,
-        );
+        )
+        .with_retry_delay(HISTORY_RETRY_INTERVAL);
         job.repeat((self, looked_ms), |(monitor, looked_ms), _| {
             Box::pin(async move {
                 let now = monitor.clock.now().as_millis();
                 if now.abs_diff(*looked_ms) < millis(HISTORY_INTERVAL) {
                     return Ok(Outcome::NotDue);
                 }
-                *looked_ms = now;
                 let status = monitor.recent().await;
                 if monitor.inspector.is_root_leader(&status) {
                     history::record(&monitor.inspector.meta, &status).await?;
                 }
+                *looked_ms = now;
                 Ok(Outcome::Done)
             })
         })

@@ -516,7 +516,7 @@ kinds! {
     JobFailing = "job-failing", Warning, "Background job keeps failing" {
         meaning: "Every run of a periodic job has failed for ten minutes or more, and no other finding names a cause.",
         consequence: "The work of that job is not done, such as freeing space or applying lifecycle rules.",
-        cure: "Remove the cause of the error in the message. `cairn admin activity` shows it in full. The warning ends with the next successful run.",
+        cure: "Remove the cause of the error in the message. `cairn admin activity` shows it in full. The job is repeated each minute, and the warning ends with its success.",
         page: TROUBLESHOOTING,
     }
     DenyIneffective = "deny-ineffective", Warning, "Deny without effect" {

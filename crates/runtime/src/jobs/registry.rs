@@ -7,10 +7,11 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
-use super::{Failure, JobResult, Outcome};
+use super::{Failure, JobResult, Outcome, RECOVERY_INTERVAL};
 use crate::metrics::Counter;
-use crate::{Metrics, Mutex, SharedClock, SystemClock, millis};
+use crate::{Metrics, Mutex, SharedClock, SystemClock, millis, timer_now};
 
 /// Maximum length of the text of an error, in characters.
 const ERROR_LEN_MAX: usize = 1000;
@@ -81,6 +82,8 @@ pub(super) struct Entry {
     failures: Counter,
     status: Mutex<JobStatus>,
     is_lasting: AtomicBool,
+    /// Start of the run that has not ended.
+    running_since: Mutex<Option<Instant>>,
 }
 
 /// Returns the jobs of the calling task's process in the order of their names; none outside of a task.
@@ -101,6 +104,7 @@ pub fn lasting_failures() -> Vec<LastingFailure> {
     for entry in entries() {
         let status = entry.status.lock();
         if entry.is_lasting.load(Ordering::Relaxed)
+            && !entry.has_outlasted_last_run(&status)
             && let Some(error) = &status.last_error
         {
             errors.insert(status.name.clone(), error.message.clone());
@@ -175,6 +179,7 @@ impl Entry {
             failures: counter("cairn_job_failures_total"),
             status: Mutex::new(status),
             is_lasting: AtomicBool::new(false),
+            running_since: Mutex::default(),
         });
         let mut entries = registry.entries.lock();
         entries.retain(|other| other.strong_count() > 0);
@@ -182,18 +187,28 @@ impl Entry {
         entry
     }
 
-    /// Adds the job to the lasting failures, until it is no longer failing.
-    pub(super) fn mark_lasting(&self) {
-        self.is_lasting.store(true, Ordering::Relaxed);
+    /// Adds the job to the lasting failures until it is no longer failing, or removes it.
+    pub(super) fn set_lasting(&self, is_lasting: bool) {
+        self.is_lasting.store(is_lasting, Ordering::Relaxed);
+    }
+
+    /// Whether the present run has gone on for far longer than the last one took. It has then got past the failure
+    /// of that run, although it may not end for hours.
+    fn has_outlasted_last_run(&self, status: &JobStatus) -> bool {
+        let limit = 2 * Duration::from_millis(status.last_duration_ms) + RECOVERY_INTERVAL;
+        let since = *self.running_since.lock();
+        since.is_some_and(|since| timer_now() > since + limit)
     }
 
     pub(super) fn begin_run(&self) {
+        *self.running_since.lock() = Some(timer_now());
         self.status.lock().is_running = true;
     }
 
     pub(super) fn end_run(&self, result: &JobResult, duration: Duration) {
         let mut status = self.status.lock();
         status.is_running = false;
+        *self.running_since.lock() = None;
         if *result == Ok(Outcome::NotDue) {
             return;
         }
@@ -208,7 +223,7 @@ impl Entry {
         status.runs += 1;
         status.last_run_ms = Some(time_ms);
         status.last_duration_ms = millis(duration);
-        if let Err(Failure(message)) = result {
+        if let Err(Failure { message, .. }) = result {
             self.failures.inc();
             status.failures += 1;
             let message = message.chars().take(ERROR_LEN_MAX).collect();

@@ -68,7 +68,7 @@ fn failure_has_its_part_and_its_causes() {
     struct Outer(#[source] std::io::Error);
 
     let failure = Failure::of("group 1", Outer(std::io::Error::other("no leader")));
-    assert_eq!(failure.0, "group 1: list freed blobs: no leader");
+    assert_eq!(failure.message, "group 1: list freed blobs: no leader");
 }
 
 #[tokio::test(start_paused = true)]
@@ -178,6 +178,66 @@ async fn failure_lasts_after_the_grace_and_until_a_success() {
         assert_eq!(lasting_failures(), []);
     };
     Tasks::new().with_jobs(scenario).await;
+}
+
+/// Lets runs fail until the failure of the job lasts.
+async fn fail_for_long(job: &mut Job) {
+    perform(job, broken()).await;
+    sleep(FAILURE_GRACE).await;
+    for _ in 1..LASTING_RUNS_MIN {
+        perform(job, broken()).await;
+    }
+    assert_eq!(lasting_failures().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn failure_with_its_own_finding_is_listed_but_does_not_last() {
+    let scenario = async {
+        let mut job = job_with_pause("sweep");
+        fail_for_long(&mut job).await;
+
+        let explained = Failure::of("tier", Failure::from("down").with_own_finding());
+        for _ in 0..100 {
+            perform(&mut job, Err(explained.clone())).await;
+            assert_eq!(lasting_failures(), []);
+        }
+        assert!(list()[0].is_failing);
+
+        for _ in 0..LASTING_RUNS_MIN {
+            perform(&mut job, broken()).await;
+        }
+        assert_eq!(lasting_failures(), []);
+    };
+    Tasks::new().with_jobs(scenario).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn lasting_failure_is_left_out_while_a_run_gets_much_further() {
+    let scenario = async {
+        let mut job = job_with_pause("count");
+        fail_for_long(&mut job).await;
+
+        let started = job.begin_run(pending()).await;
+        assert_eq!(lasting_failures().len(), 1);
+        sleep(30 * RECOVERY_INTERVAL).await;
+        assert_eq!(lasting_failures(), []);
+        assert!(job.end_run(started, broken()).is_continue());
+        assert_eq!(lasting_failures().len(), 1);
+
+        // A run that takes about as long as the failed one proves nothing.
+        job.begin_run(pending()).await;
+        sleep(35 * RECOVERY_INTERVAL).await;
+        assert_eq!(lasting_failures().len(), 1);
+    };
+    Tasks::new().with_jobs(scenario).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn long_backoff_is_cut_short_once_the_failure_lasts() {
+    let job = job_with_pause("test").with_retry_delay(3_600 * SECOND);
+    let waits = waits(job, 4, |_, _| broken()).await;
+    assert_eq!(waits[..3], [10, 3_600, 3_600]);
+    assert!(waits[3] <= 60, "{waits:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -119,7 +119,11 @@ impl MemberKeeper {
                         nodes != *last_nodes || *waited >= polling::scaled(RECHECK_INTERVAL);
                     if !(is_due && keeper.files.may_follow(&layout)) {
                         *waited += TOPOLOGY_CHECK_INTERVAL;
-                        return Ok(Outcome::NotDue);
+                        return Ok(if is_due {
+                            Outcome::StandBy
+                        } else {
+                            Outcome::NotDue
+                        });
                     }
                     *last_nodes = nodes;
                     *waited = TOPOLOGY_CHECK_INTERVAL;

@@ -1,17 +1,22 @@
 //! Finding about a periodic job that keeps failing, in any number of processes. Does no I/O.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use cairn_admin_api::printable;
-use cairn_admin_api::status::{Finding, FindingKind};
+use cairn_admin_api::status::{Finding, FindingKind, Subject};
 use cairn_cluster_client::reports::{FailingJob, ProcessList, ProcessReport};
 use cairn_runtime::jobs::LastingFailure;
+use cairn_runtime::polling;
 
 /// Maximum number of jobs in the report of one process. Further ones appear when these have recovered.
 const REPORTED_MAX: usize = 4;
 
 /// Maximum length of a reported error in bytes.
 const ERROR_LEN_MAX: usize = 240;
+
+/// Time after the end of a cause in which the jobs that it has stopped run again, and their processes report that.
+const RECOVERY_GRACE: Duration = Duration::from_mins(2);
 
 /// Warnings whose causes make jobs fail, as those of problems do.
 const CAUSES: [FindingKind; 7] = [
@@ -23,6 +28,32 @@ const CAUSES: [FindingKind; 7] = [
     FindingKind::TierFailing,
     FindingKind::TierMissing,
 ];
+
+/// Memory of the earlier checks, by which a cause that has ended still explains the failures that it has left.
+#[derive(Debug, Default)]
+pub(crate) struct Explanations {
+    /// End of the grace after the last check that found a cause, on the monotonic clock.
+    grace_end: Duration,
+    /// Jobs that the last check without a cause has shown.
+    shown: Vec<Subject>,
+}
+
+impl Explanations {
+    /// Removes the findings about jobs if another one explains them, and new ones if another one did so lately.
+    pub(crate) fn remove_explained(&mut self, findings: &mut Vec<Finding>, now: Duration) {
+        let is_of_job = |finding: &Finding| finding.kind == FindingKind::JobFailing;
+        if is_explained(findings) {
+            self.grace_end = now + polling::scaled(RECOVERY_GRACE);
+            findings.retain(|finding| !is_of_job(finding));
+            return;
+        }
+        if now < self.grace_end {
+            findings.retain(|finding| !is_of_job(finding) || self.shown.contains(&finding.subject));
+        }
+        let shown = findings.iter().filter(|finding| is_of_job(finding));
+        self.shown = shown.map(|finding| finding.subject.clone()).collect();
+    }
+}
 
 /// Returns the failures of this process in the form of its report.
 pub(super) fn encode(failures: Vec<LastingFailure>) -> Vec<FailingJob> {
@@ -76,13 +107,6 @@ pub(crate) fn is_explained(findings: &[Finding]) -> bool {
     findings
         .iter()
         .any(|finding| !finding.warning || finding.is_among(&CAUSES))
-}
-
-/// Removes the findings about jobs if another one explains them.
-pub(crate) fn remove_explained(findings: &mut Vec<Finding>) {
-    if is_explained(findings) {
-        findings.retain(|finding| finding.kind != FindingKind::JobFailing);
-    }
 }
 
 #[cfg(test)]
@@ -141,9 +165,31 @@ mod tests {
         ] {
             let mut findings = check(&failing("a", "broken"), None);
             findings.push(other.about_store(""));
-            remove_explained(&mut findings);
+            Explanations::default().remove_explained(&mut findings, Duration::ZERO);
             assert_eq!(findings.len(), 1 + usize::from(is_shown), "{other:?}");
         }
+    }
+
+    #[test]
+    fn failure_from_an_outage_is_shown_only_if_it_outlasts_the_recovery() {
+        let mut explanations = Explanations::default();
+        let mut is_shown = |has_outage: bool, now: Duration| {
+            let mut findings = check(&failing("a", "broken"), None);
+            findings.extend(has_outage.then(|| FindingKind::NoLeader.about_store("")));
+            explanations.remove_explained(&mut findings, now);
+            findings
+                .iter()
+                .any(|finding| finding.kind == FindingKind::JobFailing)
+        };
+        let second = Duration::from_secs(1);
+
+        assert!(!is_shown(true, Duration::ZERO));
+        assert!(!is_shown(false, second));
+        assert!(is_shown(false, RECOVERY_GRACE));
+
+        // A failure that is older than the outage is back at once.
+        assert!(!is_shown(true, 2 * RECOVERY_GRACE));
+        assert!(is_shown(false, 2 * RECOVERY_GRACE + second));
     }
 
     #[test]
