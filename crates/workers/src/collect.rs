@@ -127,23 +127,46 @@ impl<'a> Round<'a> {
         }
     }
 
+    /// Removes the orphans among `candidates` from their placement groups. Work that the operator or a backup has
+    /// postponed is no failure.
+    pub(crate) async fn collect(&self, candidates: &BTreeSet<BlobId>) -> Result<(), Failure> {
+        match self.remove(candidates, None).await {
+            Ok(()) if !candidates.is_empty() => self.check_disks().await,
+            Ok(()) | Err(CollectError::Off | CollectError::Leased) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn check_disks(&self) -> Result<(), Failure> {
+        self.remover.lock().await.check_disks(self.workers)
+    }
+
     /// Removes the orphans among `candidates` from their placement groups, and from `found_on`. Any blob is safe as a
     /// candidate, because its data group decides.
-    pub(crate) async fn remove(
+    async fn remove(
         &self,
         candidates: &BTreeSet<BlobId>,
         found_on: Option<DiskId>,
     ) -> Result<(), CollectError> {
+        let mut result = Ok(());
         for (&group, horizon) in &self.horizons {
             let is_old =
                 |blob: &BlobId| blob.group() == group && blob.time_ms() < horizon.as_millis();
             let old: Vec<BlobId> = candidates.iter().copied().filter(is_old).collect();
             for page in old.chunks(PAGE) {
                 let mut remover = self.remover.lock().await;
-                remove_orphans(self.workers, &mut remover, found_on, group, page).await?;
+                match remove_orphans(self.workers, &mut remover, found_on, group, page).await {
+                    Ok(()) => {}
+                    Err(error @ (CollectError::Off | CollectError::Leased)) => return Err(error),
+                    // A data group that fails must not hold up the others.
+                    Err(error) => {
+                        result = Err(error);
+                        break;
+                    }
+                }
             }
         }
-        Ok(())
+        result
     }
 
     /// Removes the orphans that a disk has of placement groups which no longer exist.
@@ -205,7 +228,7 @@ async fn collect_orphans(workers: &Workers, age: Duration) -> JobResult {
             Err(error) => result = Err(Failure::of(format!("disk {}", disk.id), error)),
         }
     }
-    result
+    round.check_disks().await.and(result)
 }
 
 /// Raises the horizons of the groups that this process is responsible for, unless the collector is off.

@@ -19,7 +19,7 @@ use cairn_cluster_client::{
     Blobs, Changes, MetaClient, MutateError, QueryError, ShardClient, TopologyCache, WorkRecords,
 };
 use cairn_engine::{RecodeError, Recoded};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, Outcome};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, Outcome};
 use cairn_runtime::{Backoff, Metrics, polling};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{BlobId, Epoch, GroupId, PoolId};
@@ -85,14 +85,14 @@ enum RoundError {
 }
 
 /// Outcome of a round, which determines the pause before the next one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug)]
 enum RoundResult {
     /// There is nothing to do now.
     Idle,
     /// Some work was done, and more may follow.
     Worked,
-    /// The work failed for a reason that affects all blobs.
-    Stalled,
+    /// The work failed for a reason that affects all blobs. The failure is `None` if some have succeeded all the same.
+    Stalled(Option<Failure>),
 }
 
 /// Pass over the fallback pools or the retiring groups. It is not stored: a new leader begins its own.
@@ -161,26 +161,36 @@ impl Converter {
             )
             .at_once()
             .with_retry_delay(IDLE_INTERVAL);
-            let state = (self, passes, pool, stalls);
+            // Start and length of the last round that has worked, until the pause after it is over.
+            let last_work: Option<(Duration, Duration)> = None;
+            let state = (self, passes, pool, stalls, last_work);
             job.repeat(
                 state,
-                |(converter, (fallback, retiring), pool, stalls), run| {
+                |(converter, (fallback, retiring), pool, stalls, last_work), run| {
                     Box::pin(async move {
                         if !(converter.is_responsible)(GroupId::ROOT) {
                             return Ok(Outcome::StandBy);
                         }
+                        let pause = last_work
+                            .map_or(Duration::ZERO, |work| converter.remaining_pause(work));
+                        if !pause.is_zero() {
+                            // The operator may change the share meanwhile.
+                            run.wait_next(Interval::Pause(pause.min(IDLE_INTERVAL)));
+                            return Ok(Outcome::NotDue);
+                        }
+                        *last_work = None;
                         let started = converter.now();
                         let round = converter.run_round(fallback, retiring, pool, run.groups());
                         match round.await? {
                             RoundResult::Worked => {
                                 stalls.reset();
-                                converter
-                                    .pause_for_share(converter.now().saturating_sub(started))
-                                    .await;
+                                *last_work =
+                                    Some((started, converter.now().saturating_sub(started)));
                                 run.wait_next(Interval::NONE);
                             }
-                            RoundResult::Stalled => {
+                            RoundResult::Stalled(failure) => {
                                 run.wait_next(Interval::Pause(stalls.next_delay()));
+                                return failure.map_or(Ok(Outcome::Done), Err);
                             }
                             RoundResult::Idle => {}
                         }
@@ -467,11 +477,13 @@ impl Converter {
         while let Some((blob, outcome)) = running.next().await {
             results.insert(blob, outcome);
         }
+        let has_progress = results.values().any(|(_, result)| result.is_ok());
         let mut stalled = None;
         // A failure after the first blob that is tried again would be counted twice.
         for ((blob, _), (entry, result)) in results {
             if (stalled.is_none() || result.is_ok()) && !self.record(entry, result, job) {
-                stalled = Some((RoundResult::Stalled, blob));
+                let failure = (!has_progress).then(|| job.note.as_str().into());
+                stalled = Some((RoundResult::Stalled(failure), blob));
                 note = Some(job.note.clone());
             }
         }
@@ -517,19 +529,11 @@ impl Converter {
         is_final
     }
 
-    /// Pauses until the time `worked` is the repair share of the whole time. Follows changes of the share.
-    async fn pause_for_share(&self, worked: Duration) {
-        let started = self.now();
-        loop {
-            let share = self.topology.current().controls().repair_share_percent;
-            let share = u32::from(share.clamp(1, 100));
-            let end = started + worked * (100 - share) / share;
-            let left = end.saturating_sub(self.now());
-            if left.is_zero() {
-                return;
-            }
-            tokio::time::sleep(left.min(IDLE_INTERVAL)).await;
-        }
+    /// Returns the time until a round with this start and length is the repair share of the whole time.
+    fn remaining_pause(&self, (started, worked): (Duration, Duration)) -> Duration {
+        let share = self.topology.current().controls().repair_share_percent;
+        let end = started + worked * 100 / u32::from(share.clamp(1, 100));
+        end.saturating_sub(self.now())
     }
 
     /// Returns the monotonic time.

@@ -83,7 +83,7 @@ pub(crate) async fn run(workers: &Workers, interval: Duration) {
             } else {
                 Interval::Beat(pause)
             });
-            result
+            remover.check_disks(workers).and(result)
         })
     })
     .await;

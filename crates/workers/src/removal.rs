@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_cluster_client::topology::Layout;
-use cairn_cluster_client::{ShardErrorKind, TopologyCache};
+use cairn_cluster_client::{ShardError, ShardErrorKind, TopologyCache};
+use cairn_runtime::jobs::Failure;
 use cairn_runtime::{Backoff, SharedClock};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, DiskId};
@@ -17,6 +18,9 @@ use crate::Workers;
 /// Time after which a removal stops waiting for a disk that does not reply, although the topology does not
 /// show it as down.
 const ABSENCE_TIMEOUT: Duration = Duration::from_mins(10);
+
+/// Time after a due retry for which a disk still counts as failing. If no retry has come by then, it has no work left.
+const RETRY_GRACE: Duration = Duration::from_mins(2);
 
 /// Maximum number of removals that are remembered for disks that were not waited for; 16 bytes each. The
 /// shards of further ones, and of all after a restart, are left to the orphan collector.
@@ -44,6 +48,8 @@ struct Absence {
     since: Duration,
     backoff: Backoff,
     retry_at: Duration,
+    /// Error of the last request.
+    error: ShardError,
 }
 
 impl ShardRemover {
@@ -115,6 +121,19 @@ impl ShardRemover {
         has_more
     }
 
+    /// Checks that the last request to each disk has succeeded, except to those that are known to be unable to remove
+    /// shards, which have their own findings.
+    pub(crate) fn check_disks(&self, workers: &Workers) -> Result<(), Failure> {
+        let layout = workers.topology.current();
+        let is_excused = |disk| {
+            layout.disk(disk).is_none() || is_down(&layout, disk) || workers.shards.is_away(disk)
+        };
+        match self.absences.error(self.clock.monotonic(), is_excused) {
+            Some(error) => Err(Failure::of("remove shards", error.clone())),
+            None => Ok(()),
+        }
+    }
+
     /// Sends removals to the disks that are not down and not in their backoff. Returns those that confirmed.
     async fn send(
         &mut self,
@@ -142,8 +161,7 @@ impl ShardRemover {
                     self.absences.record_reply(disk);
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "failed to remove shards");
-                    if self.absences.record_missing_reply(disk, now) {
+                    if self.absences.record_missing_reply(disk, &error, now) {
                         tracing::warn!(%error, "disk has not removed shards for ten minutes, stopped waiting for it");
                     }
                 }
@@ -166,15 +184,26 @@ impl Absences {
 
     /// Records that the disk did not reply, and schedules a retry. Returns `true` once per absence: for the
     /// first retry that is scheduled at least `ABSENCE_TIMEOUT` after the absence began.
-    fn record_missing_reply(&mut self, disk: DiskId, now: Duration) -> bool {
-        let absence = self.0.entry(disk).or_insert(Absence {
+    fn record_missing_reply(&mut self, disk: DiskId, error: &ShardError, now: Duration) -> bool {
+        let absence = self.0.entry(disk).or_insert_with(|| Absence {
             since: now,
             backoff: Backoff::default(),
             retry_at: now,
+            error: error.clone(),
         });
+        absence.error.clone_from(error);
         let was_long = absence.retry_at.saturating_sub(absence.since) >= ABSENCE_TIMEOUT;
         absence.retry_at = now + absence.backoff.next_delay();
         !was_long && absence.retry_at.saturating_sub(absence.since) >= ABSENCE_TIMEOUT
+    }
+
+    /// Returns the last error of a disk that is still being retried, and is not excused.
+    fn error(&self, now: Duration, is_excused: impl Fn(DiskId) -> bool) -> Option<&ShardError> {
+        let absences = self.0.iter();
+        let failing = absences
+            .filter(|(disk, absence)| now < absence.retry_at + RETRY_GRACE && !is_excused(**disk));
+        let (_, absence) = failing.min_by_key(|(disk, _)| **disk)?;
+        Some(&absence.error)
     }
 
     /// Returns whether the disk has not replied for at least `ABSENCE_TIMEOUT`.
@@ -247,6 +276,20 @@ mod tests {
     }
 
     #[test]
+    fn failed_removal_counts_until_the_disk_replies_is_excused_or_has_no_work() {
+        let mut absences = Absences::default();
+        let now = Duration::from_secs(100);
+        let error = ShardError::late(A);
+        absences.record_missing_reply(A, &error, now);
+
+        assert_eq!(absences.error(now, |disk| disk == B), Some(&error));
+        assert_eq!(absences.error(now, |disk| disk == A), None);
+        assert_eq!(absences.error(now + 2 * RETRY_GRACE, |_| false), None);
+        absences.record_reply(A);
+        assert_eq!(absences.error(now, |_| false), None);
+    }
+
+    #[test]
     fn absent_disk_is_tried_less_and_less_often_until_it_replies() {
         let mut absences = Absences::default();
         let mut now = Duration::from_secs(100);
@@ -256,7 +299,7 @@ mod tests {
         for _ in 0..1_200 {
             if absences.is_retry_due(A, now) {
                 requests += 1;
-                warnings += u32::from(absences.record_missing_reply(A, now));
+                warnings += u32::from(absences.record_missing_reply(A, &ShardError::late(A), now));
             }
             now += Duration::from_secs(1);
         }

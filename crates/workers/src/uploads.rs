@@ -153,11 +153,17 @@ impl UploadExpiry {
                 Err(QueryError::Refused(Refusal::NoSuchBucket)) => continue,
                 entry => Arc::new(entry?),
             };
-            if let Err(error) = self
+            match self
                 .search_bucket(&uploads, group, &bucket, &mut deadlines)
                 .await
             {
-                result = Err(Failure::of(format!("bucket {}", bucket.name), error));
+                // The owner may delete the bucket at any time.
+                Ok(())
+                | Err(
+                    ExpiryError::Query(QueryError::Refused(Refusal::NoSuchBucket))
+                    | ExpiryError::Abort(MutateError::Refused(Refusal::NoSuchBucket)),
+                ) => {}
+                Err(error) => result = Err(Failure::of(format!("bucket {}", bucket.name), error)),
             }
         }
         result

@@ -13,7 +13,7 @@ use cairn_census::reports::CENSUS_RECORD;
 use cairn_census::{Census, GivenUp, GroupTotals, PASS_RECORD, Pass};
 use cairn_cluster_client::QueryError;
 use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, JobResult, NoGroups, Outcome, Run};
-use cairn_runtime::{Mutex, millis};
+use cairn_runtime::{Mutex, millis, polling};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 use cairn_types::time::Timestamp;
@@ -36,6 +36,9 @@ const LONGEST_INTERVAL: Duration = Duration::from_hours(6);
 /// Interval at which a pass saves its position. A shorter pass writes nothing unless it fails.
 const SAVE_INTERVAL: Duration = Duration::from_secs(30);
 
+/// Pause before the steps that follow a census are repeated after a failure.
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+
 /// Last census, and the need for the next one.
 #[derive(Debug, Default)]
 pub(crate) struct CensusState {
@@ -43,6 +46,8 @@ pub(crate) struct CensusState {
     is_requested: AtomicBool,
     /// Unreferenced blobs that the last pass has found, so that they do not make the digests differ again.
     strays: Mutex<BTreeMap<PlacementGroupId, BTreeSet<BlobId>>>,
+    /// Some of the strays on which the collector has failed.
+    uncollected: Mutex<BTreeSet<BlobId>>,
     totals: GroupTotals,
 }
 
@@ -159,6 +164,8 @@ struct CensusTaker {
     /// Time at which the last census was stored; `None` if that has failed.
     written_at: Option<Duration>,
     previous: Option<EndedPass>,
+    /// Time at which the steps after the last census are repeated; `None` if they have succeeded.
+    retry_at: Option<Duration>,
 }
 
 /// Takes a census now, and then whenever one is due.
@@ -169,6 +176,7 @@ pub(super) async fn run(term: &Term<'_>) {
         changes: term.disks.changes(),
         written_at: None,
         previous: None,
+        retry_at: None,
     };
     let beat = Interval::Beat(CHECK_INTERVAL.min(interval));
     let job = Job::new("take a census", beat, NoGroups, DiskNeed::KeptAwake).at_once();
@@ -188,7 +196,7 @@ impl CensusTaker {
         if let Some(pass) = &self.previous
             && !pass.is_next_due(term, have_disks_changed, self.written_at.is_some())
         {
-            return Ok(Outcome::NotDue);
+            return Box::pin(self.retry_if_due(term)).await;
         }
         self.previous = None;
         postponing::await_disks(term).await;
@@ -206,14 +214,13 @@ impl CensusTaker {
         let delay = (duration * 2).clamp(CHECK_INTERVAL, SAVE_INTERVAL);
         let census = counted.inspect_err(|_| run.wait_next(Interval::Pause(delay)))?;
         let duration_ms = census.finished_ms.saturating_sub(census.started_ms);
-        let published = publish(term, census, self.written_at).await;
+        let published = publish(term, Arc::new(census), self.written_at).await;
         self.written_at = published.as_ref().ok().copied();
         if unfinished.saved_blobs.is_some() && term.records.delete(PASS_RECORD).await.is_ok() {
             unfinished.saved_blobs = None;
         }
         record_pass(term, duration_ms);
-        let forgotten = Box::pin(forget_readable(term)).await;
-        let searched = stale::search_disks(term).await;
+        let result = Box::pin(self.follow_up(term, published.map(drop))).await;
         // The first part of a continued pass has missed all changes since, and its backlog may be forgotten.
         if is_continued {
             run.wait_next(Interval::NONE);
@@ -224,12 +231,53 @@ impl CensusTaker {
                 duration,
             });
         }
-        published.and(forgotten).and(searched)?;
-        Ok(Outcome::Done)
+        result
+    }
+
+    /// Repeats the steps after the last census if one has failed, because the next census may be hours away.
+    async fn retry_if_due(&mut self, term: &Term<'_>) -> JobResult {
+        if self.retry_at.is_none_or(|at| term.now() < at) {
+            return Ok(Outcome::NotDue);
+        }
+        let mut published = Ok(());
+        if self.written_at.is_none()
+            && let Some(last) = term.census.last()
+        {
+            published = publish(term, last, None)
+                .await
+                .map(|at| self.written_at = Some(at));
+        }
+        self.follow_up(term, published).await
+    }
+
+    /// Takes the steps that follow the publication of a census. A failure of one does not hold up the others.
+    async fn follow_up(&mut self, term: &Term<'_>, published: Result<(), Failure>) -> JobResult {
+        let forgotten = Box::pin(forget_readable(term)).await;
+        let searched = stale::search_disks(term).await;
+        let collected = Box::pin(collect_again(term)).await;
+        let result = published.and(forgotten).and(searched).and(collected);
+        self.retry_at = result
+            .is_err()
+            .then(|| term.now() + polling::scaled(RETRY_INTERVAL));
+        result.map(|()| Outcome::Done)
     }
 }
 
-/// Ends the giving up of blobs that have come back. After a failure, the next census does that.
+/// Passes the strays to the collector on which it has failed, and keeps them if it fails again.
+async fn collect_again(term: &Term<'_>) -> Result<(), Failure> {
+    let strays = term.census.uncollected.lock().clone();
+    if let Some(collector) = term.collector
+        && !strays.is_empty()
+    {
+        let round = collector.begin_round().await;
+        let collected = round.collect(&strays).await;
+        collected.map_err(|failure| Failure::of("collect orphans", failure))?;
+        term.census.uncollected.lock().clear();
+    }
+    Ok(())
+}
+
+/// Ends the giving up of blobs that have come back.
 async fn forget_readable(term: &Term<'_>) -> Result<(), Failure> {
     let layout = term.topology.current();
     let forgotten = GivenUp::forget_readable(&term.surveyor, &layout).await;
@@ -258,10 +306,9 @@ fn all_members_take_shards(term: &Term<'_>) -> bool {
 /// Returns the time at which the record was written. `written_at` is the previous one; `None` if it may be outdated.
 async fn publish(
     term: &Term<'_>,
-    census: Census,
+    census: Arc<Census>,
     written_at: Option<Duration>,
 ) -> Result<Duration, Failure> {
-    let census = Arc::new(census);
     let written_at = written_at.filter(|_| !term.census.looks_outdated(term.clock.now()));
     let last = term.census.last.lock().replace(Arc::clone(&census));
     if let Some(at) = written_at

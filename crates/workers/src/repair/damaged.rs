@@ -16,6 +16,7 @@ use futures::stream::FuturesUnordered;
 
 use super::PAUSE_PER_SEARCH_TIME;
 use super::restore::{by_data_group, survey_and_restore};
+use crate::collect::CollectError;
 use crate::coordinator::{StepError, Term};
 
 /// Interval at which the last reports of the nodes are checked for damage.
@@ -38,6 +39,8 @@ struct Outcome {
     /// Number of shards of the damaged blobs that are still not intact.
     lacking: usize,
     unreferenced: Unreferenced,
+    /// Failure to rebuild one of the shards.
+    failure: Option<Failure>,
 }
 
 /// Repair of the damage on one disk. Times are on the monotonic clock.
@@ -52,6 +55,8 @@ struct DiskRepair {
     retry_at: Duration,
     backoff: Backoff,
     unreferenced: Unreferenced,
+    /// Whether the last attempt has failed.
+    has_failed: bool,
 }
 
 /// Disk of an attempt, its duration if it has restored nothing, the unreferenced blobs, and the error.
@@ -96,8 +101,9 @@ impl Repairs<'_, '_> {
         let Some((disk, fruitless, unreferenced, failure)) = self.running.next().await else {
             return pending().await;
         };
-        self.failure = failure;
         let repair = self.by_disk.entry(disk).or_default();
+        repair.has_failed = failure.is_some();
+        self.failure = failure.map(|failure| Failure::of(format!("disk {disk}"), failure));
         repair.unreferenced = unreferenced;
         repair.finish(fruitless, self.term.now());
     }
@@ -119,7 +125,14 @@ impl Repairs<'_, '_> {
                     .push(Box::pin(attempt(self.term, disk, is_new, unreferenced)));
             }
         }
-        self.failure.take().map_or(Ok(jobs::Outcome::Done), Err)
+        match self.failure.take() {
+            Some(failure) => Err(failure),
+            // The failed attempt has not been repeated yet.
+            None if self.by_disk.values().any(|repair| repair.has_failed) => {
+                Ok(jobs::Outcome::NotDue)
+            }
+            None => Ok(jobs::Outcome::Done),
+        }
     }
 }
 
@@ -141,10 +154,7 @@ async fn attempt(term: &Term<'_>, disk: DiskId, is_new: bool, known: Unreference
     let started = term.now();
     let outcome = match repair_disk(term, disk, &known).await {
         Ok(outcome) => outcome,
-        Err(error) => {
-            let failure = Failure::of(format!("disk {disk}"), error);
-            return (disk, Some(term.since(started)), known, Some(failure));
-        }
+        Err(error) => return (disk, Some(term.since(started)), known, Some(error.into())),
     };
     if outcome.restored > 0 {
         tracing::info!(%disk, shards = outcome.restored, "rewrote damaged shards");
@@ -152,9 +162,10 @@ async fn attempt(term: &Term<'_>, disk: DiskId, is_new: bool, known: Unreference
     if is_new && outcome.lacking > 0 {
         term.census.request();
     }
-    remove_overdue(term, disk, &outcome.unreferenced).await;
+    let removed = remove_overdue(term, disk, &outcome.unreferenced).await;
     let fruitless = (outcome.restored == 0).then(|| term.since(started));
-    (disk, fruitless, outcome.unreferenced, None)
+    let failure = outcome.failure.or(removed.err());
+    (disk, fruitless, outcome.unreferenced, failure)
 }
 
 async fn repair_disk(
@@ -179,15 +190,22 @@ async fn repair_disk(
             let (_, restoration) = survey_and_restore(term, entries, &is_selected).await?;
             outcome.restored += restoration.restored;
             outcome.lacking += restoration.lacking.len();
+            if let Some(error) = restoration.error {
+                outcome.failure = Some(error.into());
+            }
         }
     }
     Ok(outcome)
 }
 
 /// Passes the blobs to the collector whose grace has ended.
-async fn remove_overdue(term: &Term<'_>, disk: DiskId, unreferenced: &Unreferenced) {
+async fn remove_overdue(
+    term: &Term<'_>,
+    disk: DiskId,
+    unreferenced: &Unreferenced,
+) -> Result<(), Failure> {
     let Some(collector) = term.collector else {
-        return;
+        return Ok(());
     };
     let grace = polling::scaled(COMMIT_GRACE);
     let overdue = by_data_group(
@@ -195,9 +213,12 @@ async fn remove_overdue(term: &Term<'_>, disk: DiskId, unreferenced: &Unreferenc
             .filter(|(_, since)| term.since(**since) >= grace)
             .map(|(blob, _)| *blob),
     );
+    let mut result = Ok(());
     for (group, blobs) in overdue {
-        if let Err(error) = collector.remove_damaged(disk, group, &blobs).await {
-            tracing::debug!(%error, %disk, "failed to remove damaged orphans");
+        match collector.remove_damaged(disk, group, &blobs).await {
+            Ok(()) | Err(CollectError::Off | CollectError::Leased) => {}
+            Err(error) => result = Err(Failure::of("remove damaged orphans", error)),
         }
     }
+    result
 }

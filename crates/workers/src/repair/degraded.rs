@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cairn_cluster_client::Changes;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, Outcome};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, Outcome};
 use cairn_runtime::polling;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, GroupId};
@@ -21,6 +21,15 @@ const SEARCH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Maximum number of blobs per query and per commit.
 const PAGE_LEN: u32 = 500;
+
+/// Result of a search in a list that is not empty.
+#[derive(Default)]
+struct Search {
+    /// Number of shards that were restored.
+    restored: usize,
+    /// Failure to rebuild one of the shards.
+    failure: Option<Failure>,
+}
 
 /// Repairs the degraded blobs of all data groups, forever. Slow disks have searches of their own, so that
 /// shards on other disks never wait for them.
@@ -67,10 +76,16 @@ async fn keep_repairing(term: &Term<'_>, group: GroupId, health: DiskHealth) {
                 *is_empty &= !run.groups().take(group);
                 if !*is_empty && !term.is_paused() && term.disks.has_any(health) {
                     let started = term.now();
-                    match search(term, group, health).await? {
-                        None => *is_empty = true,
-                        Some(0) => run.wait_at_least(term.since(started) * PAUSE_PER_SEARCH_TIME),
-                        Some(_) => {}
+                    let Some(found) = search(term, group, health).await? else {
+                        *is_empty = true;
+                        return Ok(Outcome::Done);
+                    };
+                    if found.restored == 0 {
+                        run.wait_at_least(term.since(started) * PAUSE_PER_SEARCH_TIME);
+                    }
+                    if let Some(failure) = found.failure {
+                        // The blob stays degraded, which the status shows.
+                        return Err(failure.with_own_finding());
                     }
                 }
                 Ok(Outcome::Done)
@@ -80,20 +95,19 @@ async fn keep_repairing(term: &Term<'_>, group: GroupId, health: DiskHealth) {
     .await;
 }
 
-/// Goes through the list of degraded blobs once. Returns the number of restored shards; `None` if the list is
-/// empty.
+/// Goes through the list of degraded blobs once. Returns `None` if the list is empty.
 async fn search(
     term: &Term<'_>,
     group: GroupId,
     health: DiskHealth,
-) -> Result<Option<usize>, StepError> {
+) -> Result<Option<Search>, StepError> {
     let is_selected = |disk| term.disks.health(disk) == Some(health);
     let mut after = None;
-    let mut restored = 0;
+    let mut found = Search::default();
     while !term.is_paused() {
         let mut entries = term.blobs.degraded(group, after, PAGE_LEN).await?;
         let Some(last) = entries.last().map(|entry| entry.extent.blob) else {
-            return Ok(after.map(|_| restored));
+            return Ok(after.map(|_| found));
         };
         entries.retain(|entry| lacks_shard_on(term, entry, health));
         if entries.is_empty() {
@@ -111,10 +125,13 @@ async fn search(
             }
         }
         term.blobs.mark_repaired(group, &repaired).await?;
-        restored += restoration.restored;
+        found.restored += restoration.restored;
+        if let Some(error) = restoration.error {
+            found.failure = Some(Failure::of(format!("group {group}"), error));
+        }
         after = Some(last);
     }
-    Ok(Some(restored))
+    Ok(Some(found))
 }
 
 /// Returns whether the commit of a blob has left out a shard whose member now has this health.

@@ -37,8 +37,7 @@ pub(super) struct PassResult {
     /// Restorable shards that are left; `None` if the pass has not seen all blobs.
     pub(super) backlog: Option<Backlog>,
     pub(super) obstacle: Option<Obstacle>,
-    /// Text of a failure.
-    pub(super) error: Option<String>,
+    pub(super) error: Option<StepError>,
 }
 
 /// Next pass of a group.
@@ -60,7 +59,7 @@ struct ScanResult {
     backlog: Backlog,
     restored: usize,
     has_unreadable_blobs: bool,
-    error: Option<String>,
+    error: Option<StepError>,
 }
 
 /// Runs a pass over the group as it is in `layout`. Ends early if the group changes or repair is paused.
@@ -69,14 +68,12 @@ pub(super) async fn run(
     layout: &Arc<Layout>,
     assignment: &Assignment,
 ) -> PassResult {
-    work_on(term, layout, assignment).await.unwrap_or_else(|error| {
-        tracing::debug!(%error, group = %assignment.group.id, "failed to repair a placement group");
-        PassResult {
-            error: matches!(error, StepError::Disk(_)).then(|| error.to_string()),
-            ..PassResult::unfinished(Sequel::Retry {
-                least_pause: Duration::ZERO,
-            })
-        }
+    let result = work_on(term, layout, assignment).await;
+    result.unwrap_or_else(|error| PassResult {
+        error: Some(error),
+        ..PassResult::unfinished(Sequel::Retry {
+            least_pause: Duration::ZERO,
+        })
     })
 }
 
@@ -189,8 +186,7 @@ async fn scan(
         result.restored += restoration.restored;
         result.has_unreadable_blobs |= page.blobs.iter().any(|blob| !blob.is_readable());
         if let Some(error) = restoration.error {
-            tracing::debug!(%error, group = %group.id, "failed to rebuild a shard");
-            result.error = Some(error.to_string());
+            result.error = Some(error.into());
         }
     }
     fenced.require_lists(scan.unreachable_disks());

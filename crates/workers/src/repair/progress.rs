@@ -6,7 +6,7 @@ use std::time::Duration;
 use cairn_census::RepairReport;
 use cairn_census::reports::{Obstacle, REPAIR_RECORD, disks_hash};
 use cairn_cluster_client::topology::Layout;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, JobResult, NoGroups, Outcome};
 use cairn_runtime::{Mutex, millis};
 
 use crate::coordinator::Term;
@@ -69,42 +69,62 @@ impl RateWindow {
     }
 }
 
+/// State that is carried over from one report to the next.
+struct Reporter {
+    report: RepairReport,
+    /// Content of the record; `None` if there is none, or the last write has failed.
+    published: Option<RepairReport>,
+    windows: [RateWindow; 2],
+    reported_at: Duration,
+}
+
 /// Keeps the record up to date, forever.
 pub(super) async fn run(term: &Term<'_>) {
-    let stored = loop {
-        match term.records.get(REPAIR_RECORD).await {
-            Ok(record) => break record.and_then(|record| RepairReport::from_record(&record)),
-            Err(_) => tokio::time::sleep(REPORT_INTERVAL).await,
-        }
-    };
-    let report = stored.clone().unwrap_or_default();
-    let published = stored;
-    let windows = <[RateWindow; 2]>::default();
-    let reported_at = term.now();
+    let reporter: Option<Reporter> = None;
     let job = Job::new(
         "report the progress of repair",
         Interval::Beat(REPORT_INTERVAL),
         NoGroups,
         DiskNeed::None,
-    );
-    let state = (term, report, published, windows, reported_at);
-    job.repeat(
-        state,
-        |(term, report, published, windows, reported_at), _| {
-            Box::pin(async move {
-                update(term, report, windows, term.since(*reported_at));
-                *reported_at = term.now();
-                if published.as_ref() != Some(&*report) {
-                    report.updated_ms = term.clock.now().as_millis();
-                    let written = term.records.put(REPAIR_RECORD, report.to_record()).await;
-                    *published = written.is_ok().then(|| report.clone());
-                    written?;
-                }
-                Ok(Outcome::Done)
-            })
-        },
     )
+    .at_once();
+    job.repeat((term, reporter), |(term, reporter), _| {
+        Box::pin(async move {
+            if let Some(reporter) = reporter.as_mut() {
+                return reporter.publish(term).await;
+            }
+            let record = term.records.get(REPAIR_RECORD).await?;
+            let published = record.and_then(|record| RepairReport::from_record(&record));
+            *reporter = Some(Reporter {
+                report: published.clone().unwrap_or_default(),
+                published,
+                windows: <[RateWindow; 2]>::default(),
+                reported_at: term.now(),
+            });
+            Ok(Outcome::Done)
+        })
+    })
     .await;
+}
+
+impl Reporter {
+    async fn publish(&mut self, term: &Term<'_>) -> JobResult {
+        let report = &mut self.report;
+        update(
+            term,
+            report,
+            &mut self.windows,
+            term.since(self.reported_at),
+        );
+        self.reported_at = term.now();
+        if self.published.as_ref() != Some(&*report) {
+            report.updated_ms = term.clock.now().as_millis();
+            let written = term.records.put(REPAIR_RECORD, report.to_record()).await;
+            self.published = written.is_ok().then(|| report.clone());
+            written?;
+        }
+        Ok(Outcome::Done)
+    }
 }
 
 fn update(

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 
 use super::pass::{self, Assignment, PassResult, Sequel};
 use super::{Backlog, Urgency, sweep};
-use crate::coordinator::Term;
+use crate::coordinator::{StepError, Term};
 use crate::disk_states::Outline;
 
 /// Interval at which the queue is checked for passes that are due.
@@ -61,6 +61,8 @@ struct GroupWork {
     /// Newest epoch of the group, and the time by which all gateways have seen it.
     noticed: Option<(Epoch, Duration)>,
     obstacle: Option<Obstacle>,
+    /// Error of the last pass, unless a shard was written since.
+    error: Option<StepError>,
 }
 
 impl Queue {
@@ -95,7 +97,8 @@ impl Queue {
 
     /// Records that a shard of the group was written.
     pub(super) fn record_shard(&self, group: PlacementGroupId, len_bytes: u64) {
-        if let Some(GroupWork { backlog, .. }) = self.groups.lock().get_mut(&group) {
+        if let Some(GroupWork { backlog, error, .. }) = self.groups.lock().get_mut(&group) {
+            *error = None;
             backlog.shards = backlog.shards.saturating_sub(1);
             backlog.bytes = backlog.bytes.saturating_sub(len_bytes);
         }
@@ -146,6 +149,21 @@ impl Queue {
         let groups = self.groups.lock();
         let obstacles = groups.values().filter_map(|work| work.obstacle.clone());
         obstacles.collect()
+    }
+
+    /// Returns the failure of a group whose last pass has failed, preferably one that leads to no obstacle.
+    fn failure(&self) -> Option<Failure> {
+        let groups = self.groups.lock();
+        let errors = groups
+            .iter()
+            .filter_map(|(group, work)| Some((group, work.error.as_ref()?)));
+        let (group, error) = errors.min_by_key(|(_, error)| leads_to_obstacle(error))?;
+        let failure = Failure::of(format!("placement group {group}"), error.to_string());
+        Some(if leads_to_obstacle(error) {
+            failure.with_own_finding()
+        } else {
+            failure
+        })
     }
 
     /// Adds the groups with open moves, and makes groups that have changed due. If `have_disks_changed`, all
@@ -245,6 +263,7 @@ impl Queue {
         work.running = None;
         work.backlog = result.backlog.unwrap_or(work.backlog);
         work.obstacle = result.obstacle;
+        work.error = result.error;
         match result.sequel {
             Sequel::Nothing if work.due.is_none() => drop(groups.remove(&group)),
             Sequel::Nothing => {}
@@ -257,7 +276,8 @@ impl Queue {
                     work.due = Some(now + pause.max(least_pause));
                 }
                 if pause >= PERSISTENT_FAILURE_INTERVAL && work.obstacle.is_none() {
-                    work.obstacle = result.error.map(|error| Obstacle {
+                    let error = work.error.as_ref().filter(|error| leads_to_obstacle(error));
+                    work.obstacle = error.map(|error| Obstacle {
                         reason: format!("repair keeps failing ({error})"),
                         advice: "check that disk and the log".to_owned(),
                     });
@@ -284,14 +304,19 @@ impl GroupWork {
     }
 }
 
+/// Whether an error becomes an obstacle if it is repeated. One of the metadata does not, because an election causes it.
+const fn leads_to_obstacle(error: &StepError) -> bool {
+    matches!(error, StepError::Disk(_))
+}
+
 /// Running sweeps and passes.
 struct Dispatcher<'a, 'term> {
     term: &'a Term<'term>,
     changes: watch::Receiver<Option<Outline>>,
     passes: FuturesUnordered<BoxFuture<'a, (PlacementGroupId, PassResult)>>,
     sweeps: FuturesUnordered<BoxFuture<'a, ()>>,
-    /// Failure of the pass that has ended since the last run.
-    failure: Option<Failure>,
+    /// Whether a pass has failed since the last run.
+    has_failed: bool,
 }
 
 /// Runs the sweeps and passes that are due, forever.
@@ -301,7 +326,7 @@ pub(super) async fn run(term: &Term<'_>) {
         changes: term.disks.changes(),
         passes: FuturesUnordered::new(),
         sweeps: FuturesUnordered::new(),
-        failure: None,
+        has_failed: false,
     };
     let job = jobs::Job::new(
         "repair lost data",
@@ -309,8 +334,7 @@ pub(super) async fn run(term: &Term<'_>) {
         NoGroups,
         DiskNeed::None,
     )
-    .at_once()
-    .with_own_finding();
+    .at_once();
     job.repeat_or_wake(
         dispatcher,
         |dispatcher| Box::pin(dispatcher.finish_next()),
@@ -324,8 +348,7 @@ impl Dispatcher<'_, '_> {
     async fn finish_next(&mut self) {
         tokio::select! {
             Some((group, result)) = self.passes.next() => {
-                let error = result.error.as_deref();
-                self.failure = error.map(|error| Failure::of(format!("placement group {group}"), error));
+                self.has_failed = result.error.is_some();
                 self.term.queue.finish(group, result, self.term.now());
             }
             Some(()) = self.sweeps.next() => {}
@@ -359,6 +382,59 @@ impl Dispatcher<'_, '_> {
                 }));
             }
         }
-        self.failure.take().map_or(Ok(Outcome::Done), Err)
+        let has_failed = std::mem::take(&mut self.has_failed);
+        match term.queue.failure() {
+            _ if layout.controls().is_repair_paused => Ok(Outcome::StandBy),
+            Some(failure) if has_failed => Err(failure),
+            // The failed pass has not been repeated yet.
+            Some(_) => Ok(Outcome::NotDue),
+            None => Ok(Outcome::Done),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_cluster_client::{QueryError, ShardError};
+
+    use super::*;
+
+    const FIRST: PlacementGroupId = PlacementGroupId::new(1);
+    const SECOND: PlacementGroupId = PlacementGroupId::new(2);
+
+    fn finish(queue: &Queue, group: PlacementGroupId, error: Option<StepError>) {
+        let result = PassResult {
+            sequel: Sequel::Retry {
+                least_pause: Duration::ZERO,
+            },
+            backlog: None,
+            obstacle: None,
+            error,
+        };
+        queue.finish(group, result, Duration::ZERO);
+    }
+
+    #[test]
+    fn failure_of_a_pass_stays_until_its_group_makes_progress() {
+        let queue = Queue::default();
+        let of_disk = || StepError::from(ShardError::late(DiskId::new(1)));
+        let of_metadata = || StepError::from(QueryError::unexpected_view());
+        let failure = |group, error: StepError| {
+            Failure::of(format!("placement group {group}"), error.to_string())
+        };
+
+        for _ in 0..10 {
+            finish(&queue, FIRST, Some(of_disk()));
+            finish(&queue, SECOND, Some(of_metadata()));
+        }
+        assert_eq!(queue.obstacles().len(), 1);
+        assert_eq!(queue.failure(), Some(failure(SECOND, of_metadata())));
+
+        finish(&queue, SECOND, None);
+        let explained = failure(FIRST, of_disk()).with_own_finding();
+        assert_eq!(queue.failure(), Some(explained));
+
+        queue.record_shard(FIRST, 1);
+        assert_eq!(queue.failure(), None);
     }
 }

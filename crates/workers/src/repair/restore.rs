@@ -162,8 +162,6 @@ pub(super) async fn survey_and_restore(
     let layout = term.topology.current();
     let blobs = term.surveyor.survey(&layout, entries).await?;
     let restoration = restore(term, &layout, &blobs, is_selected).await?;
-    if let Some(error) = &restoration.error {
-        tracing::debug!(%error, "failed to rebuild a shard");
-    }
+
     Ok((blobs, restoration))
 }

@@ -137,9 +137,13 @@ impl Transfers {
                             unavailable: BTreeSet::new(),
                         };
                         let result = pass.sweep_groups(swept, run.groups()).await;
+                        if result.is_err() {
+                            pace.next = Duration::ZERO;
+                            run.wait_next(Interval::Pause(RETRY_INTERVAL.min(interval)));
+                        }
                         if let Some(error) = pass.last_error {
                             run.wait_next(Interval::Pause(RETRY_INTERVAL.min(day).max(interval)));
-                            return Err(error.into());
+                            return result.and(Err(Failure::from(error).with_own_finding()));
                         }
                         result
                     })

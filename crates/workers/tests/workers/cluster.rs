@@ -9,7 +9,7 @@ use bytes::Bytes;
 use cairn_cluster_client::{Buckets, MetaClient, ShardClient, TopologyCache};
 use cairn_dev_tests::body::Pattern;
 use cairn_engine::{Config, DeclaredChecksums, Dependencies, Engine, Source, Target};
-use cairn_runtime::{Clock, CpuPool, Metrics, SharedClock, SystemClock, Tasks};
+use cairn_runtime::{Clock, CpuPool, Metrics, SharedClock, SystemClock, Tasks, jobs};
 use cairn_testkit::cluster::{ClusterSetup, create_bucket};
 use cairn_testkit::metadata_service::serve;
 use cairn_testkit::storage_node::StorageSetup;
@@ -168,6 +168,17 @@ impl Cluster {
             metrics: self.metrics.clone(),
         };
         self.tasks.spawn("convert", converter.run());
+    }
+
+    /// Returns the error of a job that is failing.
+    pub(crate) async fn error_of_job(&self, name: &str) -> Option<String> {
+        let mut jobs = self
+            .tasks
+            .with_jobs(async { jobs::list() })
+            .await
+            .into_iter();
+        let job = jobs.find(|job| job.name == name && job.is_failing)?;
+        Some(job.last_error?.message)
     }
 
     pub(crate) fn target(&self, key: &str) -> Target {

@@ -298,3 +298,27 @@ async fn blobs_of_a_removed_placement_group_are_forgotten_and_collected() {
     .await;
     until("its shards are removed", async || cluster.is_empty().await).await;
 }
+
+#[tokio::test]
+async fn census_fails_for_as_long_as_an_orphan_cannot_be_removed() {
+    let cluster = Cluster::start(0).await;
+    let engine = cluster.engine(-1);
+    let body = Pattern::of("key", 0, LEN);
+    let _orphan = cluster.stage(&engine, &body, Duration::ZERO).await.unwrap();
+    let refuses = &cluster.metadata.refuses_condemning;
+    refuses.store(true, Ordering::SeqCst);
+
+    cluster.start_collecting(0, Duration::ZERO);
+
+    until("the census reports the failure", async || {
+        let error = cluster.error_of_job("take a census").await;
+        error.is_some_and(|error| error.starts_with("collect orphans: condemn blobs"))
+    })
+    .await;
+    refuses.store(false, Ordering::SeqCst);
+    until("the orphan is removed", async || cluster.is_empty().await).await;
+    until("the failure ends", async || {
+        cluster.error_of_job("take a census").await.is_none()
+    })
+    .await;
+}

@@ -11,7 +11,7 @@ use cairn_testkit::catalog_node::CatalogNode;
 use cairn_testkit::metadata_service::{MetadataNode, NodeReply};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{
-    DataMutation, DataQuery, DataReply, DataView, Mutation, MutationRequest, Query, Reply,
+    DataMutation, DataQuery, DataReply, DataView, Mutation, MutationRequest, Query, Refusal, Reply,
     RootQuery, View,
 };
 use cairn_types::time::Timestamp;
@@ -24,6 +24,8 @@ pub(crate) struct Metadata {
     pub(crate) loses_horizons: Arc<AtomicBool>,
     /// Whether condemning is confirmed without being applied, as if the collector left it out.
     pub(crate) skips_condemning: Arc<AtomicBool>,
+    /// Whether condemning is refused, as on a full disk.
+    pub(crate) refuses_condemning: Arc<AtomicBool>,
     /// Number of pages of blobs, of two blobs each, after which this query is refused; `None` for no limits.
     pub(crate) pages_left: Arc<Mutex<Option<u32>>>,
     /// Time that each page of blobs takes.
@@ -43,6 +45,7 @@ impl Metadata {
             node: CatalogNode::new(SystemClock::shared()),
             loses_horizons: Arc::default(),
             skips_condemning: Arc::default(),
+            refuses_condemning: Arc::default(),
             pages_left: Arc::default(),
             page_delay: Arc::default(),
             lacks_digests: Arc::default(),
@@ -70,6 +73,12 @@ impl MetadataNode for Metadata {
                 if self.skips_condemning.load(Ordering::SeqCst) =>
             {
                 let result = Ok(Reply::Data(DataReply::Condemned(blobs.clone())));
+                return Ok(NodeReply { result, index: 0 });
+            }
+            Mutation::Data(DataMutation::CondemnBlobs { .. })
+                if self.refuses_condemning.load(Ordering::SeqCst) =>
+            {
+                let result = Err(Refusal::MetadataDiskFull);
                 return Ok(NodeReply { result, index: 0 });
             }
             _ => {}

@@ -209,9 +209,13 @@ impl GroupCount<'_> {
         let room = MAX_STRAYS - self.strays.len();
         self.strays.extend(strays.iter().take(room));
         if let Some(round) = self.round
-            && let Err(error) = round.remove(strays, None).await
+            && round.collect(strays).await.is_err()
         {
-            tracing::debug!(%error, group = %self.group, "failed to collect orphans");
+            // The end of the census repeats this, and reports a failure.
+            let mut uncollected = self.term.census.uncollected.lock();
+            if uncollected.len() < MAX_STRAYS {
+                uncollected.extend(strays);
+            }
         }
     }
 }
