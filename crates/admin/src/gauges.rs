@@ -201,7 +201,7 @@ async fn follow_feeds(buckets: Buckets, topology: TopologyCache, metrics: Metric
                 // The lag of a consumer grows without any change.
                 run.groups().mark_changed();
             }
-            tokio::time::sleep(feeds::pause_after(consumers)).await;
+            run.wait_at_least(feeds::pause_after(consumers));
             Ok(Outcome::Done)
         })
     })

@@ -31,7 +31,7 @@ use crate::{Gateway, Identities};
 /// Pause between two searches for deleted subjects.
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Pause after each bucket, which limits the load on the metadata to 20 queries a second.
+/// Pause before each bucket, which limits the load on the metadata to 20 queries a second.
 const BUCKET_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Counters of one gateway.
@@ -137,8 +137,16 @@ impl UsageMetrics {
         let filters = self.filters.labels();
         let buckets = self.buckets.labels();
         let names = filters.iter().chain(&buckets).map(|[bucket, _]| bucket);
+        let mut result = Ok(());
         for name in names.collect::<BTreeSet<_>>() {
-            let rules = self.current_rules(name).await.map_err(LookupFailed)?;
+            tokio::time::sleep(BUCKET_INTERVAL).await;
+            let rules = match self.current_rules(name).await {
+                Ok(rules) => rules,
+                Err(error) => {
+                    result = Err(error);
+                    continue;
+                }
+            };
             if rules.is_none() {
                 self.buckets.remove([name, ""]);
             }
@@ -148,11 +156,9 @@ impl UsageMetrics {
                     self.filters.remove([name, id]);
                 }
             }
-            tokio::time::sleep(BUCKET_INTERVAL).await;
         }
-        self.remove_deleted_owners(identities)
-            .await
-            .map_err(LookupFailed)
+        let of_owners = self.remove_deleted_owners(identities).await;
+        result.and(of_owners).map_err(LookupFailed)
     }
 
     async fn remove_deleted_owners(&self, identities: &Identities) -> Result<(), ApiError> {

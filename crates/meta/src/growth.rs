@@ -9,6 +9,7 @@
 //!    members and the backup has them.
 
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::io;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -16,8 +17,10 @@ use std::time::Duration;
 
 use cairn_catalog::{GroupFounding, group_clock, group_founding, next_clock};
 use cairn_runtime::error_chain;
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, JobResult, NoGroups, Outcome, Run};
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::{DataMutation, MaintenanceMutation, Mutation, RootMutation};
+use futures::future::BoxFuture;
 use openraft::BasicNode;
 use rocksdb::WriteBatch;
 
@@ -46,30 +49,49 @@ pub(crate) fn founding_position() -> LogId {
 
 /// Takes this node's steps of each addition, until the node closes or fails.
 pub(crate) async fn run(node: Arc<Node>) {
-    loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
-        let Some(mut applied) = node.root().map(|root| root.raft().watch_apply_progress()) else {
-            continue;
-        };
-        // Read before the tables, so that no change is missed.
-        let checked = applied.get();
-        if let Some((in_use, founding)) = latest(&node) {
-            let total = founding.total;
-            if let Err(error) = node.add_groups(in_use, founding).await {
-                let reason = format!("start added data groups: {}", error_chain(&error));
-                node.failure().report(reason);
-                return;
-            }
-            if in_use < total {
-                // The next check repeats what has not succeeded.
-                let opening = open(&node, in_use + 1..=total);
-                let _ = tokio::time::timeout(COMMANDS_TIMEOUT, opening).await;
-                continue;
-            }
+    let interval = Interval::Pause(CHECK_INTERVAL);
+    let job = Job::new("add data groups", interval, NoGroups, DiskNeed::None);
+    let change: BoxFuture<'static, ()> = Box::pin(pending());
+    job.repeat_or_wake(
+        (node, change),
+        |(_, change)| Box::pin(change),
+        |(node, change), run| Box::pin(take_steps(node, change, run)),
+    )
+    .await;
+}
+
+/// Takes the steps that are due. If no addition is open, sets `change` to a wait for a change of the root group.
+async fn take_steps(
+    node: &Arc<Node>,
+    change: &mut BoxFuture<'static, ()>,
+    run: &mut Run,
+) -> JobResult {
+    *change = Box::pin(pending());
+    let Some(mut applied) = node.root().map(|root| root.raft().watch_apply_progress()) else {
+        return Ok(Outcome::StandBy);
+    };
+    // Read before the tables, so that no change is missed.
+    let checked = applied.get();
+    if let Some((in_use, founding)) = latest(node) {
+        let total = founding.total;
+        if let Err(error) = node.add_groups(in_use, founding).await {
+            let reason = format!("start added data groups: {}", error_chain(&error));
+            node.failure().report(reason);
+            return Ok(Outcome::Finished);
         }
-        let changed = applied.wait_until(|now| *now != checked);
-        let _ = tokio::time::timeout(UNCHANGED_INTERVAL, changed).await;
+        if in_use < total {
+            // The next check repeats what has not succeeded.
+            let opened =
+                tokio::time::timeout(COMMANDS_TIMEOUT, open(node, in_use + 1..=total)).await;
+            return opened.map_err(|_| "a command was not committed in time")?;
+        }
     }
+    *change = Box::pin(async move {
+        let _ = applied.wait_until(|now| *now != checked).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    });
+    run.wait_next(Interval::Pause(UNCHANGED_INTERVAL));
+    Ok(Outcome::StandBy)
 }
 
 /// Stores the first state of the groups after `after`, which must never have run on this node. Blocks.
@@ -133,23 +155,27 @@ fn is_working(node: &Node, root: &Group, group: &Group) -> bool {
 }
 
 /// Takes steps 3 and 4 as far as this node leads.
-async fn open(node: &Node, added: RangeInclusive<u16>) {
+async fn open(node: &Node, added: RangeInclusive<u16>) -> JobResult {
     let groups = node.groups();
     let total = *added.end();
     let [root, first, ..] = groups.as_slice() else {
-        return;
+        return Ok(Outcome::StandBy);
     };
     // A new group takes the system time for true, so it waits while the others hold a step of that clock.
     if !follows_system_clock(node, first) {
-        return;
+        return Ok(Outcome::StandBy);
     }
+    let mut result = Ok(Outcome::Done);
     let mut are_ready = root.is_leader() && node.backup().is_none_or(|backup| backup.covers(total));
     for id in added {
-        let Some(group) = node.group(id) else { return };
+        let Some(group) = node.group(id) else {
+            return result;
+        };
         let has_clock =
             group_clock(&group.tables().freeze()).is_ok_and(|clock| clock.as_millis() > 0);
         if !has_clock && group.is_leader() {
-            propose(node, &group, Mutation::Data(DataMutation::RunCleanup)).await;
+            let proposed = propose(node, &group, Mutation::Data(DataMutation::RunCleanup)).await;
+            result = proposed.and(result);
         }
         let members = group.membership();
         let all = root.membership();
@@ -158,9 +184,11 @@ async fn open(node: &Node, added: RangeInclusive<u16>) {
             && all.nodes().all(|(id, _)| members.get_node(id).is_some());
     }
     let opening = RootMutation::Maintenance(MaintenanceMutation::OpenDataGroups { total });
-    if are_ready && propose(node, root, Mutation::Root(opening)).await {
+    if are_ready {
+        propose(node, root, Mutation::Root(opening)).await?;
         tracing::info!(total, "added data groups");
     }
+    result
 }
 
 fn follows_system_clock(node: &Node, group: &Group) -> bool {
@@ -173,6 +201,11 @@ fn follows_system_clock(node: &Node, group: &Group) -> bool {
     })
 }
 
-async fn propose(node: &Node, group: &Group, mutation: Mutation) -> bool {
-    matches!(node.propose_own(group, mutation).await, Ok(Ok(_)))
+async fn propose(node: &Node, group: &Group, mutation: Mutation) -> Result<(), Failure> {
+    let failed = |cause: Failure| Failure::of(format!("group {}", group.id()), cause);
+    match node.propose_own(group, mutation).await {
+        Ok(Ok(_)) => Ok(()),
+        Ok(Err(refusal)) => Err(failed(refusal.into())),
+        Err(error) => Err(failed(error.into())),
+    }
 }

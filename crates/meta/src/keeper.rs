@@ -12,12 +12,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_rpc::turns::{Phase, get_turn};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, JobResult, NoGroups, Outcome};
 use cairn_types::cluster::{ChosenVoters, MetaNode};
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::{Query, RootQuery, RootView, View, WorkRecord};
 use futures::future::join_all;
-use tonic::Code;
+use tonic::{Code, Status};
 
 use crate::group::Group;
 use crate::growth;
@@ -55,14 +55,12 @@ pub(crate) async fn run(node: Arc<Node>, source: MemberSource) {
         NoGroups,
         DiskNeed::None,
     )
-    .first_after(Interval::Beat(keeper.interval()))
-    .with_warning("failed to reconcile group membership");
+    .first_after(Interval::Beat(keeper.interval()));
     job.repeat(keeper, |keeper, run| {
         Box::pin(async move {
             let reconciled = keeper.reconcile().await;
             run.wait_next(Interval::Beat(keeper.interval()));
-            reconciled?;
-            Ok(Outcome::Done)
+            reconciled
         })
     })
     .await;
@@ -89,28 +87,29 @@ impl Keeper {
         }
     }
 
-    async fn reconcile(&mut self) -> Result<(), String> {
+    async fn reconcile(&mut self) -> JobResult {
         let Some(root) = self.node.root() else {
-            return Ok(());
+            return Ok(Outcome::StandBy);
         };
         // Leadership is confirmed with a majority first. Otherwise another node might already be the leader,
         // and this node's list of registered members might be out of date.
         if !root.is_leader() || !self.has_work(&root)? || root.confirm_leadership().await.is_err() {
             self.announced.clear();
             self.uneven_since = None;
-            return Ok(());
+            return Ok(Outcome::Done);
         }
         let targets = self.targets(&root)?;
         // No nodes are registered until the cluster has been created, and none are chosen between two changes.
         if targets.iter().any(|(_, target)| target.voters.is_empty()) {
-            return Ok(());
+            return Ok(Outcome::Done);
         }
-        if self.change_members(&targets).await {
-            self.uneven_since = None;
-        } else if matches!(self.source, MemberSource::Registered) {
-            self.spread_leaders(&root, &targets).await;
+        let changes = self.change_members(&targets).await;
+        if changes.is_empty() && matches!(self.source, MemberSource::Registered) {
+            return self.spread_leaders(&root, &targets).await;
         }
-        Ok(())
+        self.uneven_since = None;
+        changes.into_iter().collect::<Result<(), _>>()?;
+        Ok(Outcome::Done)
     }
 
     /// Whether members or leaders need a change, according to this node's tables. Sends no message.
@@ -140,8 +139,8 @@ impl Keeper {
         Ok(targets.collect())
     }
 
-    /// Changes the members of all groups to their targets. Returns whether any group differed from its target.
-    async fn change_members(&mut self, targets: &[Target]) -> bool {
+    /// Changes the members of all groups to their targets. Returns a result for each group that differed.
+    async fn change_members(&mut self, targets: &[Target]) -> Vec<Result<(), Failure>> {
         let mut groups: Vec<&Target> = targets.iter().collect();
         groups.retain(|target| needs_change(target));
         // The first voters of new groups stay those of the root group, so that they have a majority if it has one.
@@ -168,18 +167,22 @@ impl Keeper {
         let changes = groups
             .iter()
             .map(|(group, target)| self.change_group(group, target));
-        join_all(changes).await;
-        !groups.is_empty()
+        let results = groups.iter().zip(join_all(changes).await);
+        results
+            .map(|((group, _), changed)| as_step("change the members", group.id(), changed))
+            .collect()
     }
 
     /// Changes the members of a group to `target`. If some new voters are not up to date, makes only the part
     /// of the change that does not need them.
-    async fn change_group(&self, group: &Group, target: &Members) {
+    async fn change_group(&self, group: &Group, target: &Members) -> Result<(), Status> {
         let me = self.node.id().get();
         if !group.has_live_leader() && group.membership().voter_ids().all(|voter| voter != me) {
             return self.request_change_from_all(group, target).await;
         }
-        let Some(leader) = group.leader() else { return };
+        let Some(leader) = group.leader() else {
+            return Ok(());
+        };
         for step in plan::steps(target, &group.membership()) {
             match self.request_change(group, leader, &step).await {
                 Ok(()) => {
@@ -189,27 +192,22 @@ impl Keeper {
                         ?voters,
                         "changed the members of a group"
                     );
-                    return;
+                    break;
                 }
                 // A new voter is not up to date. The next step may be a smaller change without this voter.
                 Err(status) if status.code() == Code::Aborted => {}
-                Err(status) => {
-                    let reason = status.message();
-                    tracing::debug!(
-                        group = group.id().get(),
-                        reason,
-                        "failed to change the members of a group"
-                    );
-                    return;
-                }
+                Err(status) => return Err(status),
             }
         }
+        Ok(())
     }
 
     /// Sends a change to all other nodes, of which only the group's leader accepts it. A new node can come to lead the
     /// root group before another group has added it, and then receives no message from that group's leader.
-    async fn request_change_from_all(&self, group: &Group, target: &Members) {
-        let Some(root) = self.node.root() else { return };
+    async fn request_change_from_all(&self, group: &Group, target: &Members) -> Result<(), Status> {
+        let Some(root) = self.node.root() else {
+            return Ok(());
+        };
         let membership = root.membership();
         let others = membership
             .nodes()
@@ -220,16 +218,10 @@ impl Keeper {
         });
         // The next round repeats or continues the change.
         let results = join_all(requests).await;
-        if results.iter().all(Result::is_err) {
-            let errors = results.iter().filter_map(|result| result.as_ref().err());
-            let reasons: Vec<_> = errors.map(tonic::Status::message).collect();
-            let group = group.id().get();
-            tracing::debug!(
-                group,
-                ?reasons,
-                "no node has changed the members of a group"
-            );
+        if results.iter().any(is_accepted) {
+            return Ok(());
         }
+        results.into_iter().collect()
     }
 
     async fn request_change(
@@ -237,7 +229,7 @@ impl Keeper {
         group: &Group,
         leader: NodeId,
         target: &Members,
-    ) -> Result<(), tonic::Status> {
+    ) -> Result<(), Status> {
         if leader == self.node.id() {
             return members::change(group, target).await;
         }
@@ -246,39 +238,37 @@ impl Keeper {
     }
 
     /// Moves the leadership of one group if the leaders have been unevenly spread for `UNEVEN_GRACE`.
-    async fn spread_leaders(&mut self, root: &Group, targets: &[Target]) {
+    async fn spread_leaders(&mut self, root: &Group, targets: &[Target]) -> JobResult {
         let now = self.node.clock().monotonic();
         let Some(transfer) = self.plan_transfer(root, targets) else {
             self.uneven_since = None;
-            return;
+            return Ok(Outcome::Done);
         };
         let since = *self.uneven_since.get_or_insert(now);
         if now.saturating_sub(since) < UNEVEN_GRACE {
-            return;
+            return Ok(Outcome::NotDue);
         }
         let plan::Transfer { group, from, to } = transfer;
         if to != self.node.id() && self.is_stopping(to).await {
             self.uneven_since = None;
-            return;
+            return Ok(Outcome::Done);
         }
         let transferred = if from == self.node.id() {
             let Some(group) = self.node.group(group.get()) else {
-                return;
+                return Ok(Outcome::StandBy);
             };
             members::transfer(&group, to).await
         } else {
             let connection = self.node.peers().connection(group.get(), from.get());
             members::request_transfer(connection, group, to).await
         };
-        let group = group.get();
-        match transferred {
-            Ok(()) => tracing::info!(group, %from, %to, "moved leadership to balance the nodes"),
-            Err(status) => {
-                self.uneven_since = None;
-                let reason = status.message();
-                tracing::debug!(group, %from, %to, reason, "failed to move a group's leadership");
-            }
+        if transferred.is_ok() {
+            tracing::info!(group = group.get(), %from, %to, "moved leadership to balance the nodes");
+        } else {
+            self.uneven_since = None;
         }
+        as_step("move the leadership", group, transferred)?;
+        Ok(Outcome::Done)
     }
 
     /// Whether a node reports that it has handed over its leaderships in order to stop.
@@ -322,6 +312,21 @@ impl Keeper {
     }
 }
 
+/// Whether a group's leader has accepted a request: it is done, or waits for a node to catch up or for another change.
+/// The status has its own findings for a node that is behind.
+fn is_accepted(reply: &Result<(), Status>) -> bool {
+    let error = reply.as_ref().err();
+    error.is_none_or(|status| status.code() == Code::Aborted)
+}
+
+/// Converts the reply of a group's leader to the result of a step of the job.
+fn as_step(action: &str, group: GroupId, reply: Result<(), Status>) -> Result<(), Failure> {
+    if is_accepted(&reply) {
+        return Ok(());
+    }
+    reply.map_err(|status| Failure::of(format!("{action} of group {group}"), status.message()))
+}
+
 /// Whether a group differs from its target.
 fn needs_change((group, target): &Target) -> bool {
     // A leader that has lost its vote keeps leading until the change is requested again.
@@ -353,5 +358,24 @@ pub(crate) fn work_records(root: &Tables, prefix: &str) -> Result<Vec<WorkRecord
     match view.map_err(|error| error_chain(&error))? {
         Ok(View::Root(RootView::WorkRecords(records))) => Ok(records),
         Ok(_) | Err(_) => Ok(Vec::new()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn step_fails_unless_it_is_done_or_waits_for_a_node() {
+        let step = |reply| as_step("change the members", GroupId::new(2), reply);
+        assert_eq!(step(Ok(())), Ok(()));
+        assert_eq!(
+            step(Err(Status::aborted("node 4 is not up to date yet"))),
+            Ok(())
+        );
+        assert_eq!(
+            step(Err(Status::unavailable("not committed"))),
+            Err("change the members of group 2: not committed".into())
+        );
     }
 }

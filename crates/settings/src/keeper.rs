@@ -13,7 +13,7 @@ use cairn_config::store_wide::{Area, Values};
 use cairn_config::{Config, Keep, Period, RemoteBucket};
 use cairn_keys::Keys;
 use cairn_runtime::Mutex;
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, Outcome, WatchedGroups};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, Outcome, WatchedGroups};
 use cairn_types::cluster::MetaNode;
 use futures::future::{BoxFuture, join_all};
 
@@ -105,6 +105,8 @@ pub(crate) struct Progress {
     applied: BTreeMap<Area, Values>,
     /// Whether the process has checked as the leader that the record is not that of a restored store's original.
     has_checked_restore: bool,
+    /// Failure of the last adoption of pins, if this process was the leader at the last refresh.
+    adoption_failure: Option<Failure>,
 }
 
 impl ProcessKind {
@@ -205,15 +207,20 @@ impl Keeper {
                 RootGroup::new(&self.storage.meta),
                 DiskNeed::None,
             )
-            .with_retry_delay(RETRY_INTERVAL)
-            .with_own_finding();
+            .with_retry_delay(RETRY_INTERVAL);
             job.repeat(self, |keeper, run| {
                 Box::pin(async move {
                     keeper.refresh().await?;
-                    if let Some(fault) = keeper.view().faults.into_values().next() {
-                        return Err(fault.into());
+                    let progress = keeper.progress.lock().await;
+                    if let Some(failure) = &progress.adoption_failure {
+                        // A rolling restart waits for the adoption.
+                        run.wait_next(Interval::ScaledBeat(REFRESH_INTERVAL));
+                        return Err(failure.clone());
                     }
-                    if keeper.awaits_agreement(&keeper.progress.lock().await.record) {
+                    if let Some(fault) = keeper.view().faults.into_values().next() {
+                        return Err(Failure::from(fault).with_own_finding());
+                    }
+                    if keeper.awaits_agreement(&progress.record) {
                         // A node can come back, or this one can be elected, without a change of the root group.
                         run.groups().mark_changed();
                     }
@@ -268,11 +275,12 @@ impl Keeper {
             progress.stored = stored;
         }
         // The pins apply without the write, which a full disk or an election may prevent.
-        if self.kind.is_leader()
-            && let Err(error) = Box::pin(self.adopt(progress)).await
-        {
-            tracing::debug!(%error, "failed to adopt the pinned settings");
-        }
+        progress.adoption_failure = if self.kind.is_leader() {
+            let error = Box::pin(self.adopt(progress)).await.err();
+            error.map(|error| Failure::of("adopt the pinned settings", error))
+        } else {
+            None
+        };
         self.apply(progress).await;
         Ok(())
     }

@@ -10,7 +10,8 @@ use cairn_config::Config;
 use cairn_crypto::KeyRing;
 use cairn_engine::{Dependencies, Engine, StragglerLimits};
 use cairn_lifecycle::Day;
-use cairn_runtime::{Metrics, Tasks};
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
+use cairn_runtime::{Backoff, Metrics, Tasks};
 use cairn_settings::Keeper;
 use cairn_workers::{
     BackupPoints, Collector, Converter, Coordinator, IsResponsible, Lifecycle, Recoder, TierAccess,
@@ -19,11 +20,14 @@ use cairn_workers::{
 use futures::future::BoxFuture;
 
 use crate::clients::Clients;
-use crate::clients::attempts::Attempts;
+
 use crate::clients::remotes::{Places, Remotes};
 
 /// Memory for the few blobs that a metadata node re-encodes or transfers at a time.
 const BUDGET_BYTES: u64 = 128 * 1024 * 1024;
+
+/// Pauses after failures to write a work record.
+const RECORD_BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 
 /// Time for which re-encoding waits for a late disk. A copy that lacks a shard is of no use.
 const STRAGGLER_GRACE: Duration = Duration::from_secs(20);
@@ -51,12 +55,21 @@ pub fn record_new_store(meta: MetaClient, tasks: &Tasks) {
 }
 
 /// Repeats the write of a work record until it succeeds.
-async fn write_record(write: impl Fn() -> BoxFuture<'static, Result<(), MutateError>>) {
-    let mut attempts = Attempts::default();
-    while let Err(error) = write().await {
-        tracing::debug!(%error, "failed to record the default for forgotten uploads; retrying");
-        attempts.wait().await;
-    }
+async fn write_record(write: impl Fn() -> BoxFuture<'static, Result<(), MutateError>> + Send) {
+    let job = Job::new(
+        "record the default for forgotten uploads",
+        Interval::NONE,
+        NoGroups,
+        DiskNeed::None,
+    )
+    .with_backoff(RECORD_BACKOFF);
+    job.repeat(write, |write, _| {
+        Box::pin(async move {
+            write().await?;
+            Ok(Outcome::Finished)
+        })
+    })
+    .await;
 }
 
 impl Clients {

@@ -9,7 +9,8 @@ use anyhow::Result;
 use cairn_census::history::{History, PlaceRecord};
 use cairn_cluster_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_meta::BackupStore;
-use cairn_runtime::{Tasks, polling};
+use cairn_runtime::Tasks;
+use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_types::id::GroupId;
 use cairn_workers::{IsResponsible, TierAccess, TierGuard};
 use futures::future::{BoxFuture, join_all};
@@ -163,9 +164,20 @@ impl SharedPlaces {
         let meta = meta.clone();
         let is_responsible = Arc::clone(is_responsible);
         tasks.spawn("forget removed places", async move {
-            while !is_responsible(GroupId::ROOT) || forget_removed(&meta, &names).await.is_err() {
-                polling::pause(LEADER_INTERVAL).await;
-            }
+            let interval = Interval::ScaledBeat(LEADER_INTERVAL);
+            let job =
+                Job::new("forget removed places", interval, NoGroups, DiskNeed::None).at_once();
+            let state = (meta, names, is_responsible);
+            job.repeat(state, |(meta, names, is_responsible), _| {
+                Box::pin(async move {
+                    if !is_responsible(GroupId::ROOT) {
+                        return Ok(Outcome::StandBy);
+                    }
+                    forget_removed(meta, names).await?;
+                    Ok(Outcome::Finished)
+                })
+            })
+            .await;
         });
     }
 

@@ -93,9 +93,25 @@ impl IdentityService {
             DiskNeed::None,
         );
         job.repeat_or_wake(
-            self,
-            |service| Box::pin(service.shared.pending_uses.added.notified()),
-            |service, _| Box::pin(service.store_uses()),
+            (self, BATCH_INTERVAL),
+            |(service, pause)| {
+                Box::pin(async move {
+                    service.shared.pending_uses.added.notified().await;
+                    tokio::time::sleep(*pause).await;
+                })
+            },
+            |(service, pause), _| {
+                Box::pin(async move {
+                    let result = service.store_uses().await;
+                    // Each further use would end a backoff of the runner.
+                    *pause = if result.is_ok() {
+                        BATCH_INTERVAL
+                    } else {
+                        RETRY_INTERVAL
+                    };
+                    result
+                })
+            },
         )
         .await;
     }
@@ -103,9 +119,8 @@ impl IdentityService {
     async fn store_uses(&self) -> JobResult {
         let pending = &self.shared.pending_uses;
         if pending.by_holder.lock().is_empty() {
-            return Ok(Outcome::NotDue);
+            return Ok(Outcome::StandBy);
         }
-        tokio::time::sleep(BATCH_INTERVAL).await;
         while let Some(batch) = pending.take_batch() {
             let stored = self.change_without_barrier(|transaction| {
                 batch
@@ -116,8 +131,7 @@ impl IdentityService {
                 for (holder_id, uses) in batch {
                     pending.add(&holder_id, uses.by_id);
                 }
-                // Each further use ends the runner's wait, so the pause is part of the run.
-                tokio::time::sleep(RETRY_INTERVAL).await;
+
                 return Err(error.into());
             }
         }

@@ -12,7 +12,7 @@ use cairn_gateway::listen::{self, ConnectionSlots, Listener, ListenerKind};
 use cairn_identity::IdentityService;
 use cairn_provisioning::WatchedFile;
 use cairn_rpc::identity::{CallerIdentity, Role};
-use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
+use cairn_runtime::jobs::{DiskNeed, Failure, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{Tasks, random};
 use cairn_settings::ProcessKind;
 use cairn_startup::certificate;
@@ -285,22 +285,23 @@ impl ConnectionLimit {
         let last_count = INITIAL_ROLE_CONNECTIONS;
         let interval = Interval::Beat(registration::TOPOLOGY_CHECK_INTERVAL);
         let job = Job::new("share out connections", interval, NoGroups, DiskNeed::None).at_once();
+        let failure: Option<Failure> = None;
         job.repeat(
-            (self, clients, last_count),
-            |(limit, clients, last_count), _| {
+            (self, clients, last_count, failure),
+            |(limit, clients, last_count, failure), _| {
                 Box::pin(async move {
                     let role_connections = clients.connection_count();
                     if role_connections != *last_count {
-                        let count = limit
-                            .client_connections(role_connections)
-                            .unwrap_or_else(|error| {
-                                tracing::error!(%error, "the limit of open files is too low for the disks of the cluster");
-                                1
-                            });
+                        let allowed = limit.client_connections(role_connections);
+                        if let Err(error) = &allowed {
+                            tracing::error!(%error, "the limit of open files is too low for the disks of the cluster");
+                        }
+                        let count = allowed.as_ref().map_or(1, |count| *count);
+                        *failure = allowed.err().map(Failure::from);
                         limit.slots.resize(count).await;
                         *last_count = role_connections;
                     }
-                    Ok(Outcome::Done)
+                    failure.clone().map_or(Ok(Outcome::Done), Err)
                 })
             },
         )

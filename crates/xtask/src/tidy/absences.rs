@@ -149,7 +149,6 @@ const ABSENCES: &[Absence] = &[
             "crates/workers/src/repair/degraded.rs",
             // Retries of a single change.
             "crates/backup/src/histories/quiet_writes.rs",
-            "crates/backup/src/histories/shared_places.rs",
         ]),
         reason: "periodic work is a runtime::jobs::Job, which is listed and lets the disks sleep",
     },
