@@ -137,7 +137,8 @@ class Cluster(LocalCluster):
     def environment(self) -> dict[str, str]:
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("CAIRN_")}
         keys = {"CAIRN_ROOT_ACCESS_KEY": self.access_key, "CAIRN_ROOT_SECRET_KEY": self.secret_key}
-        return inherited | keys
+        # As in the script that first starts the cluster, `lifecycle.day` may be short.
+        return inherited | keys | {"CAIRN_TEST_SHORT_DAYS": "1"}
 
     def environment_of(self, name: str) -> dict[str, str]:
         return self.environment() | self.variables.get(name, {})
