@@ -154,6 +154,18 @@ impl TcpStream {
         Ok(())
     }
 
+    /// Writes as much as the send buffer has room for, which may be nothing. An ordinary write that had to wait goes on
+    /// only when a third of that buffer is free. Cost: one system call.
+    ///
+    /// # Errors
+    /// The connection has failed, or the buffer is full (`WouldBlock`).
+    pub fn write_now(&self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
+        match &self.0 {
+            Provider::System(stream) => SockRef::from(stream).send_vectored(pieces),
+            Provider::Simulator(_) => Err(io::ErrorKind::WouldBlock.into()),
+        }
+    }
+
     /// Passes on the result of a write. If the write has to wait, enlarges the send buffer where that is possible.
     fn after_write(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
         if let (Poll::Pending, Provider::System(stream)) = (&written, &self.0) {
