@@ -8,7 +8,7 @@ mod windows;
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 
@@ -72,12 +72,6 @@ impl ConnectionActivity {
         self.started.load(Ordering::Relaxed) + self.uploads.read_len()
     }
 
-    /// Whether the client has stopped reading one of the responses.
-    fn is_stalled(&self) -> bool {
-        let responses = self.responses();
-        responses.iter().any(|progress| progress.is_overdue())
-    }
-
     /// Whether a request is running, or a ping may be queued behind a response. Both have timeouts of their own, and
     /// curl answers no ping while it waits for the input of an upload.
     fn excuses_silence(&self) -> bool {
@@ -119,9 +113,8 @@ impl Drop for ActiveRequest {
 /// Progress of a response.
 #[derive(Debug, Default)]
 struct ReadProgress {
-    /// Time at which the gateway began to wait for the client to read a chunk. `None` while the gateway is still
-    /// producing the next chunk.
-    waiting_since: Mutex<Option<Instant>>,
+    /// Whether the gateway waits for the client to take a chunk, rather than for the next chunk.
+    has_chunk: AtomicBool,
     /// Length in bytes of the chunks so far.
     produced_len: AtomicU64,
     /// Time at which `produced_len` last passed a multiple of `PROGRESS_LEN`.
@@ -129,10 +122,6 @@ struct ReadProgress {
 }
 
 impl ReadProgress {
-    fn set(&self, since: Option<Instant>) {
-        *self.waiting_since.lock() = since;
-    }
-
     fn add(&self, len: u64) {
         let earlier_len = self.produced_len.fetch_add(len, Ordering::Relaxed);
         if earlier_len % PROGRESS_LEN + len >= PROGRESS_LEN {
@@ -142,19 +131,12 @@ impl ReadProgress {
 
     fn is_sending(&self) -> bool {
         let grown_at = *self.grown_at.lock();
-        self.waiting_since.lock().is_some()
+        self.has_chunk.load(Ordering::Relaxed)
             || grown_at.is_some_and(|time| timer_now() < time + PROGRESS_TIMEOUT)
-    }
-
-    fn is_overdue(&self) -> bool {
-        let since = *self.waiting_since.lock();
-        since.is_some_and(|since| timer_now().saturating_duration_since(since) > PROGRESS_TIMEOUT)
     }
 }
 
-/// Response body that records how long the client takes to read each chunk. `SlowReaderGuard` is not enough
-/// for HTTP/2: it watches the whole connection, so it misses a client that reads one response but not
-/// another.
+/// Response body that records its progress.
 struct WatchedBody {
     body: ResponseBody,
     progress: Arc<ReadProgress>,
@@ -169,7 +151,8 @@ impl Body for WatchedBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, StreamError>>> {
         let next = Pin::new(&mut self.body).poll_frame(cx);
-        self.progress.set(next.is_ready().then(timer_now));
+        let has_chunk = &self.progress.has_chunk;
+        has_chunk.store(next.is_ready(), Ordering::Relaxed);
         if let Poll::Ready(Some(Ok(frame))) = &next {
             self.progress
                 .add(frame.data_ref().map_or(0, Bytes::len) as u64);
@@ -187,8 +170,7 @@ impl Body for WatchedBody {
 }
 
 /// Serves the requests of an HTTP/2 connection until the client closes it or the process shuts down. Also
-/// closes the connection if it stays idle for `HEAD_TIMEOUT`, as with HTTP/1.1, or if the client stops
-/// reading a response.
+/// closes the connection if it stays idle for `HEAD_TIMEOUT`, as with HTTP/1.1.
 pub(crate) async fn drive<S>(
     stream: S,
     gateway: Arc<Gateway>,
@@ -280,7 +262,7 @@ async fn accept_requests(
                 let was_idle = idle_count.is_some() && idle_count == last_idle_count;
                 last_idle_count = idle_count;
                 idle_checks += u32::from(is_closing && was_idle);
-                if activity.is_stalled() || idle_checks * HEAD_TIMEOUT > PROGRESS_TIMEOUT {
+                if idle_checks * HEAD_TIMEOUT > PROGRESS_TIMEOUT {
                     return Ok(());
                 }
                 let wastes_memory = windows.check_waste(&activity.uploads);

@@ -3,7 +3,6 @@
 use std::future::poll_fn;
 
 use bytes::Bytes;
-use cairn_runtime::timer_now;
 use cairn_s3::date::format_http_date;
 use cairn_types::time::Timestamp;
 use h2::server::SendResponse;
@@ -12,9 +11,13 @@ use http::header::{CONTENT_LENGTH, DATE};
 use http::{HeaderValue, Response};
 use http_body::Body;
 use http_body_util::BodyExt;
+use tokio::time::timeout;
 
-use super::{ReadProgress, WatchedBody};
-use crate::slow_reader::PROGRESS_LEN;
+use super::WatchedBody;
+use crate::slow_reader::{PROGRESS_LEN, PROGRESS_TIMEOUT};
+
+#[expect(clippy::cast_possible_truncation, reason = "it is 64 KiB")]
+const PIECE_LEN: usize = PROGRESS_LEN as usize;
 
 /// Headers that only HTTP/1.1 allows. Source: RFC 9113, section 8.2.2.
 const CONNECTION_HEADERS: [&str; 6] = [
@@ -26,11 +29,12 @@ const CONNECTION_HEADERS: [&str; 6] = [
     "upgrade",
 ];
 
-/// Sends a response with the date `now`. If its body fails, resets the stream, so that the client does not mistake a
-/// part of the body for all of it.
+/// Sends a response with the date `now`. If its body fails, or the client takes less than `PROGRESS_LEN` bytes in
+/// `PROGRESS_TIMEOUT`, resets the stream, so that the client does not mistake a part of the body for all of it. The
+/// connection's other streams go on. `SlowReaderGuard` cannot do this, because it sees only the whole connection.
 ///
 /// # Errors
-/// The client has reset the stream, or the connection has ended.
+/// The client has reset the stream or stopped reading it, or the connection has ended.
 pub(super) async fn send(
     mut reply: SendResponse<Bytes>,
     response: Response<WatchedBody>,
@@ -60,40 +64,53 @@ pub(super) async fn send(
         is_complete = frame.is_none() || body.is_end_stream();
         let chunk = frame.and_then(|frame| frame.into_data().ok());
         let chunk = chunk.unwrap_or_default();
-        if is_complete {
-            send_last_chunk(&mut stream, chunk, &body.progress).await?;
-        } else if !chunk.is_empty() {
-            // A larger claim would keep the connection's window from the other streams.
-            await_room(&mut stream, 1).await?;
-            stream.send_data(chunk, false)?;
+        if let Err(error) = send_chunk(&mut stream, chunk, is_complete).await {
+            stream.send_reset(Reason::INTERNAL_ERROR);
+            return Err(error);
         }
     }
     Ok(())
 }
 
-/// Queues the end of a body in pieces for which the client's window has room. `h2` would take more, but the request
-/// must last for as long as bytes wait for the window, so that its connection does not count as idle.
-async fn send_last_chunk(
+/// Queues a chunk in pieces, each of which has `PROGRESS_TIMEOUT` to find room.
+async fn send_chunk(
     stream: &mut SendStream<Bytes>,
     mut chunk: Bytes,
-    progress: &ReadProgress,
+    is_last: bool,
 ) -> Result<(), h2::Error> {
-    let mut unreported_len = 0;
-    loop {
-        if !chunk.is_empty() {
-            await_room(stream, chunk.len()).await?;
+    while !chunk.is_empty() {
+        // A larger claim would keep the connection's window from the other streams.
+        in_time(await_room(stream, 1)).await?;
+        if is_last && chunk.len() <= PIECE_LEN {
+            break;
         }
-        let piece = chunk.split_to(stream.capacity().min(chunk.len()));
-        unreported_len += piece.len() as u64;
-        stream.send_data(piece, chunk.is_empty())?;
-        if chunk.is_empty() {
+        stream.send_data(chunk.split_to(chunk.len().min(PIECE_LEN)), false)?;
+    }
+    if is_last {
+        in_time(send_end(stream, chunk)).await?;
+    }
+    Ok(())
+}
+
+/// Queues the end of a body as far as the client's window has room. `h2` would take more, but the request must last
+/// for as long as bytes wait for the window, so that its connection does not count as idle.
+async fn send_end(stream: &mut SendStream<Bytes>, mut end: Bytes) -> Result<(), h2::Error> {
+    loop {
+        if !end.is_empty() {
+            await_room(stream, end.len()).await?;
+        }
+        let piece = end.split_to(stream.capacity().min(end.len()));
+        stream.send_data(piece, end.is_empty())?;
+        if end.is_empty() {
             return Ok(());
         }
-        if unreported_len >= PROGRESS_LEN {
-            unreported_len = 0;
-            progress.set(Some(timer_now()));
-        }
     }
+}
+
+/// Applies `PROGRESS_TIMEOUT`.
+async fn in_time(step: impl Future<Output = Result<(), h2::Error>>) -> Result<(), h2::Error> {
+    let result = timeout(PROGRESS_TIMEOUT, step).await;
+    result.map_err(|_| Reason::CANCEL)?
 }
 
 /// Claims `len` bytes, and waits until the client's window and the send buffer both have room for some.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use h2::RecvStream;
 use h2::client::SendRequest;
 use http::Response;
 use http_body_util::BodyExt;
@@ -204,66 +205,88 @@ async fn ping_may_wait_behind_a_download_but_not_behind_a_quiet_stream_of_events
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn unread_response_is_detected_but_not_a_waiting_client() {
+#[test]
+fn connection_is_busy_until_its_response_is_dropped() {
     let activity = ConnectionActivity::default();
     assert_eq!(activity.idle_request_count(), Some(0));
-    let chunks = futures::stream::iter([Ok(Bytes::from_static(b"chunk"))]);
-    let chunks = futures::StreamExt::chain(chunks, futures::stream::pending());
-    let mut body = activity.watch(ResponseBody::of_unknown_len(chunks));
-    let late = PROGRESS_TIMEOUT + Duration::from_secs(1);
-    tokio::time::advance(late).await;
-    assert!(!activity.is_stalled(), "no chunk was sent yet");
-    let chunk = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await;
-    assert!(chunk.is_some());
-    assert!(!activity.is_stalled());
-    tokio::time::advance(late).await;
-    assert!(activity.is_stalled());
+    let body = activity.watch(ResponseBody::full(vec![7_u8; 100]));
     assert_eq!(activity.idle_request_count(), None);
-    let next = futures::poll!(poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)));
-    assert!(next.is_pending());
-    tokio::time::advance(late).await;
-    assert!(
-        !activity.is_stalled(),
-        "the client waits for the next chunk"
-    );
     drop(body);
     assert_eq!(activity.idle_request_count(), Some(0));
 }
 
-#[tokio::test(start_paused = true)]
-async fn response_lasts_until_its_last_bytes_fit_into_the_window() {
+/// Starts downloads of 1 MiB on one connection. Returns their bodies, and the number of responses that have ended.
+async fn start_downloads<const COUNT: usize>(
+    tasks: &Tasks,
+) -> ([RecvStream; COUNT], watch::Receiver<usize>) {
     let (client, server) = duplex(MIB);
-    let tasks = Tasks::new();
-    let (report, is_sent) = watch::channel(false);
+    let (report, ended_count) = watch::channel(0);
+    let stream_tasks = tasks.clone();
     tasks.spawn("server", async move {
         let mut connection = h2::server::handshake(server).await.unwrap();
-        let (_request, reply) = connection.accept().await.unwrap().unwrap();
-        let content = ResponseBody::full(vec![7_u8; MIB]);
-        let body = ConnectionActivity::default().watch(content);
-        let send = async {
-            let now = cairn_types::time::Timestamp::default();
-            let sent = response::send(reply, Response::new(body), now).await;
-            report.send_replace(sent.is_ok());
-        };
-        drop(futures::join!(send, connection.accept()));
+        while let Some(Ok((_request, reply))) = connection.accept().await {
+            let report = report.clone();
+            stream_tasks.spawn("stream", async move {
+                let body = ConnectionActivity::default().watch(ResponseBody::full(vec![7_u8; MIB]));
+                let now = cairn_types::time::Timestamp::default();
+                drop(response::send(reply, Response::new(body), now).await);
+                report.send_modify(|count| *count += 1);
+            });
+        }
     });
-    let (sender, connection) = h2::client::handshake(client).await.unwrap();
+    let mut settings = h2::client::Builder::new();
+    settings.initial_connection_window_size(4 << 20);
+    let (mut sender, connection) = settings.handshake::<_, Bytes>(client).await.unwrap();
     tasks.spawn("client", async move { drop(connection.await) });
-    let mut sender = sender.ready().await.unwrap();
-    let request = Request::get("http://host/").body(()).unwrap();
-    let (response, _upload) = sender.send_request(request, true).unwrap();
-    let mut body = response.await.unwrap().into_body();
+    let mut bodies = Vec::new();
+    for _ in 0..COUNT {
+        sender = sender.ready().await.unwrap();
+        let request = Request::get("http://host/").body(()).unwrap();
+        let (response, _upload) = sender.send_request(request, true).unwrap();
+        bodies.push(response.await.unwrap().into_body());
+    }
+    (bodies.try_into().unwrap(), ended_count)
+}
+
+/// Reads at least `len` bytes or to the end, with a pause for each KiB. Returns the number of bytes.
+async fn download(body: &mut RecvStream, len: usize, pause: Duration) -> Result<usize, h2::Error> {
+    let mut total_len = 0;
+    while total_len < len
+        && let Some(piece) = body.data().await
+    {
+        let piece_len = piece?.len();
+        total_len += piece_len;
+        tokio::time::sleep(pause * u32::try_from(piece_len >> 10).unwrap()).await;
+        body.flow_control().release_capacity(piece_len)?;
+    }
+    Ok(total_len)
+}
+
+#[tokio::test(start_paused = true)]
+async fn response_lasts_until_its_last_bytes_fit_into_the_window() {
+    let tasks = Tasks::new();
+    let ([mut body], ended_count) = start_downloads(&tasks).await;
+    let first = download(&mut body, MIB - (96 << 10), Duration::ZERO).await;
 
     tokio::time::sleep(Duration::from_secs(10)).await;
-    assert!(!*is_sent.borrow());
+    assert_eq!(*ended_count.borrow(), 0);
 
-    let mut total_len = 0;
-    while let Some(piece) = body.data().await {
-        let len = piece.unwrap().len();
-        total_len += len;
-        body.flow_control().release_capacity(len).unwrap();
-    }
-    assert_eq!(total_len, MIB);
-    assert!(*is_sent.borrow());
+    let rest = download(&mut body, usize::MAX, Duration::ZERO).await;
+    assert_eq!(first.unwrap() + rest.unwrap(), MIB);
+    assert_eq!(*ended_count.borrow(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn unread_response_is_reset_while_a_slow_one_goes_on() {
+    let tasks = Tasks::new();
+    let ([mut unread, mut slow], ended_count) = start_downloads(&tasks).await;
+    let second = Duration::from_secs(1);
+
+    let first = download(&mut slow, 128 << 10, second).await;
+    assert_eq!(*ended_count.borrow(), 1);
+    let rest = download(&mut slow, usize::MAX, second).await;
+    assert_eq!(first.unwrap() + rest.unwrap(), MIB);
+
+    let error = download(&mut unread, usize::MAX, Duration::ZERO).await;
+    assert_eq!(error.unwrap_err().reason(), Some(Reason::INTERNAL_ERROR));
 }
