@@ -262,10 +262,11 @@ helm-test: image ## check the Helm chart, and install it in a Kubernetes cluster
 	@.ci/setup helm-test
 	$(TEST_AS_ROOT) tests/deploy/helm/run $(ARGS)
 
-deploy-test: package image ## run the commands of docs/operate/cluster.md: machines with systemd in containers, and Compose
+deploy-test: package image ## run the commands of docs/operate/cluster.md: machines with systemd in containers, their upgrade, and Compose
 	@.ci/setup deploy-test
 	$(TEST_AS_ROOT) env GUIDE=one_server tests/deploy/machines/run
 	$(TEST_AS_ROOT) tests/deploy/machines/run
+	$(TEST_AS_ROOT) env GUIDE=upgrade tests/deploy/machines/run
 	$(TEST_AS_ROOT) tests/deploy/compose/run
 
 load-balancer-test: $(BUILD_UNLESS_GIVEN) ## test HAProxy and nginx in front of two gateways (ARGS=--help)

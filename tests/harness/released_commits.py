@@ -5,7 +5,7 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from paths import REPOSITORY
+from paths import CACHE, REPOSITORY
 
 
 @dataclass(frozen=True)
@@ -13,6 +13,11 @@ class Release:
     commit: str
     # Newest metadata format of the release: its `APPLY_VERSION`.
     metadata_format: int
+
+    @property
+    def directory(self) -> Path:
+        """Directory that keeps the sources and programs of the release between runs."""
+        return CACHE / f"release-{self.commit}"
 
 
 LATEST = Release("a36d489c", metadata_format=11)

@@ -5,39 +5,22 @@ logs of the machines are saved in target/machines.
 """
 
 import json
-import os
 import secrets
-import sys
 import unittest
-from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import Any
 
 import guide
 from capture import Capture
+from cluster_test import ADMIN, BUCKET, LARGE, ClusterTest
 from failover import Failover
 from harness import run
-from load import Load, client
 from machine import Machine
-from machine_test import OTHER_DIRECTORY, MachineTest
+from machine_test import OTHER_DIRECTORY
 from network import isolate
 from paths import REPOSITORY
 from waiting import wait_until
-from webhook import Webhook
 
 ROLES = ("meta", "storage", "gateway")
 UNITS = " ".join(f"cairn-{role}" for role in ROLES)
-BUCKET = "first"
-LARGE = 3 * 1024 * 1024
-ADMIN = "cairn admin --cluster ~/my-cluster"
-# The workstation plays the other S3 server of the guide.
-BACKUP_SERVER = """
-systemd-run --quiet --setenv CAIRN_S3_ADDRESS=0.0.0.0:9000 --setenv CAIRN_ROOT_ACCESS_KEY=BACKUPKEY \\
-    --setenv CAIRN_ROOT_SECRET_KEY=BACKUPSECRET --setenv HOME="$HOME" /usr/local/bin/cairn dev ~/backups
-timeout 60 sh -c 'until cairn healthcheck; do sleep 0.2; done'
-AWS_ACCESS_KEY_ID=BACKUPKEY AWS_SECRET_ACCESS_KEY=BACKUPSECRET aws --region us-east-1 \\
-    --endpoint-url http://127.0.0.1:9000 s3api create-bucket --bucket backups --object-lock-enabled-for-bucket
-"""
 
 
 def process_ids(machine: Machine) -> list[str]:
@@ -57,27 +40,13 @@ def certificate_expiry(machine: Machine) -> list[float]:
     return [float(line.split()[-1]) for line in lines if line.startswith("cairn_rpc_certificate_expiry_time_seconds")]
 
 
-class Cluster(MachineTest):
+class Cluster(ClusterTest):
     @classmethod
     def setUpClass(cls) -> None:
         cls.create_machines(12)
-
-        cls.webhook = cls.enterClassContext(Webhook(cls.network.address))
-        cls.setup = guide.after_build("".join(guide.commands("Three machines")), "make package")
-        [cls.protection] = guide.commands("Backup and alerts")
-        cls.summary = cls.operate(cls.setup.replace("sudo ", ""))
+        cls.set_up_cluster()
         cls.first_process_ids = [process_ids(machine) for machine in cls.three]
-        cls.operate(BACKUP_SERVER)
-        protection = cls.protection.replace("https://s3.example.com", "http://workstation:9000")
-        cls.operate(protection.replace("https://ntfy.sh/YOUR-TOPIC", cls.webhook.url))
-        cls.operate(*guide.commands("Store a file"))
-        cls.connect()
-
-    @classmethod
-    def connect(cls) -> None:
-        """Creates a client of each of the three machines, with the root keys in the cluster's directory."""
-        keys = cls.operate(". ~/my-cluster/root-keys.env; echo $CAIRN_ROOT_ACCESS_KEY $CAIRN_ROOT_SECRET_KEY").split()
-        cls.s3 = [client(f"http://{machine.host.address}:9000", *keys) for machine in cls.three]
+        cls.protect_and_store()
 
     def wait_for_profile(self, profile: str) -> None:
         def is_used() -> bool:
@@ -85,25 +54,6 @@ class Cluster(MachineTest):
             return any(pool["profile"] == profile and pool["placement_groups"] for pool in pools)
 
         wait_until(is_used, f"new objects get the profile {profile}")
-
-    def put(self, key: str) -> bytes:
-        content = os.urandom(LARGE)
-        self.s3[0].put_object(Bucket=BUCKET, Key=key, Body=content)
-        return content
-
-    def assert_stored(self, s3: Any, key: str, content: bytes) -> None:
-        self.assertTrue(s3.get_object(Bucket=BUCKET, Key=key)["Body"].read() == content, f"{key} has other content")
-
-    @contextmanager
-    def load(self, clients: list[Any]) -> Iterator[Load]:
-        """Runs clients during the block, and checks that no request fails and no write is lost."""
-        with Load(clients, BUCKET, clients=6, pause_seconds=0.1) as load:
-            load.wait_for_requests(30)
-            yield load
-            load.wait_for_requests(30)
-        print(f"[{load}] ", end="", file=sys.stderr)
-        load.assert_nothing_failed()
-        load.assert_nothing_lost()
 
     def test_00_five_commands_lead_to_backup_and_alerts_without_a_restart(self) -> None:
         commands = (self.setup + self.protection).replace("\\\n", "").splitlines()

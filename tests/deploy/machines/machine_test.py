@@ -14,6 +14,7 @@ from network import Network
 from paths import REPOSITORY
 
 LOGS = REPOSITORY / "target/machines"
+PACKAGES = REPOSITORY / "target/package"
 
 # Creates ~/other, the directory of another cluster with the metadata machine cairn1.
 OTHER_DIRECTORY = """
@@ -27,10 +28,11 @@ printf 'CAIRN_ROOT_ACCESS_KEY=other\\nCAIRN_ROOT_SECRET_KEY=another-secret\\n' >
 
 class MachineTest(unittest.TestCase):
     @classmethod
-    def create_machines(cls, total: int) -> None:
+    def create_machines(cls, total: int, packages: Path = PACKAGES) -> None:
         """Creates the workstation and `total` machines, and boots the first three."""
         directory = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         cls.network = Network()
+        cls.addClassCleanup(cls.network.close)
         disks = {"workstation": 0} | {f"cairn{number}": 2 if number <= 3 else 1 for number in range(1, total + 1)}
         everything = []
         for name, count in disks.items():
@@ -39,12 +41,18 @@ class MachineTest(unittest.TestCase):
         cls.workstation, *cls.machines = everything
         cls.three = cls.machines[:3]
         cls.introduce(everything)
-        checkout = cls.workstation.root / "root/cairn"
-        shutil.copytree(REPOSITORY / "target/package", checkout / "target/package", ignore=lambda *_: ["cairn.debug"])
-        shutil.copy(REPOSITORY / "README.md", checkout)
+        cls.copy_packages(packages)
+        shutil.copy(REPOSITORY / "README.md", cls.workstation.root / "root/cairn")
         for machine in (cls.workstation, *cls.three):
             machine.boot()
         cls.addClassCleanup(cls.save_logs)
+
+    @classmethod
+    def copy_packages(cls, packages: Path = PACKAGES) -> None:
+        """Replaces the packages in the workstation's checkout, as `make package` does."""
+        directory = cls.workstation.root / "root/cairn/target/package"
+        shutil.rmtree(directory, ignore_errors=True)
+        shutil.copytree(packages, directory, ignore=lambda *_: ["cairn.debug"])
 
     @classmethod
     def introduce(cls, machines: list[Machine]) -> None:

@@ -8,18 +8,13 @@ import sys
 import tomllib
 from pathlib import Path
 
-from paths import CACHE, REPOSITORY
+from paths import REPOSITORY
 from released_commits import Release, extract
-
-
-def directory_of(release: Release) -> Path:
-    """Returns the directory that keeps the sources and programs of a release between runs."""
-    return CACHE / f"release-{release.commit}"
 
 
 def server(release: Release) -> Path:
     """Returns the server of a release, and compiles it if necessary."""
-    binary = directory_of(release) / "cairn"
+    binary = release.directory / "cairn"
     if not binary.exists():
         compile_program(extract_source(release), ["build", "--bin", "cairn"], binary)
     return binary
@@ -27,7 +22,7 @@ def server(release: Release) -> Path:
 
 def extract_source(release: Release) -> Path:
     """Returns a directory with the unchanged files of a release. It stays, because an S3 test reads from it."""
-    source = directory_of(release) / "source"
+    source = release.directory / "source"
     extract(release.commit, source)
     return source
 

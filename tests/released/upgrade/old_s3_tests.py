@@ -44,7 +44,7 @@ class OldS3Tests:
 def executable(release: Release, corrections: Sequence[Difference]) -> Path:
     """Returns the executable of the tests with these corrections, and compiles it if necessary."""
     changes = "".join(repr((entry.file, entry.old, entry.new)) for entry in corrections)
-    path = old_release.directory_of(release) / f"s3-tests-{hashlib.sha256(changes.encode()).hexdigest()[:16]}"
+    path = release.directory / f"s3-tests-{hashlib.sha256(changes.encode()).hexdigest()[:16]}"
     if not path.exists():
         source = old_release.extract_source(release)
         for entry in corrections:

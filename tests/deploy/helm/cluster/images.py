@@ -2,11 +2,15 @@
 
 import io
 import json
+import os
 import platform
+import subprocess
+import sys
 import tarfile
 from pathlib import Path
 
 import tools
+from paths import REPOSITORY
 
 PAUSE = "localhost/pause:latest"
 
@@ -19,6 +23,14 @@ def aws_cli() -> list[Path]:
     system = Path(f"/usr/lib/{platform.machine()}-linux-gnu")
     libraries = ("libdl.so.2", "libpthread.so.0", "librt.so.1", "libutil.so.1")
     return [tools.conda("awscli=2"), *(system / library for library in libraries)]
+
+
+def previous_release() -> Path:
+    """Returns the Docker archive with the image of the previous release, and builds it if necessary."""
+    done = subprocess.run([REPOSITORY / "tests/deploy/previous-release", "image"], stdout=subprocess.PIPE, check=False)
+    if done.returncode:
+        sys.exit("failed to build the image of the previous release")
+    return Path(os.fsdecode(done.stdout.strip())) / "cairn.tar.gz"
 
 
 def write_archive(source: Path, name: str, destination: Path) -> None:

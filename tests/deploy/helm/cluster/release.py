@@ -13,7 +13,6 @@ from typing import Any, ClassVar
 
 import boto3
 import load
-import released_chart
 from botocore.config import Config
 from commands import TIMEOUT_SECONDS, attempt, run, wait_until
 from paths import REPOSITORY
@@ -230,21 +229,20 @@ class ReleaseTest(unittest.TestCase):
     release: ClassVar[Release]
 
     @classmethod
-    def first_chart(cls) -> Path:
-        """Returns the chart of the installation. Upgrades use the current one."""
-        return CHART
-
-    @classmethod
     def prepare(cls) -> Object:
         """Creates what must exist before the installation, and returns the values."""
         return {}
+
+    @classmethod
+    def install(cls) -> None:
+        cls.release.deploy("install", cls.prepare())
 
     @classmethod
     def setUpClass(cls) -> None:
         cls.release = cls.release_type(cls.__name__.lower())
         cls.addClassCleanup(cls.release.remove)
         try:
-            cls.release.deploy("install", cls.prepare(), cls.first_chart())
+            cls.install()
         except AssertionError:
             print(cls.release.diagnosis(), file=sys.stderr)
             raise
@@ -254,17 +252,3 @@ class ReleaseTest(unittest.TestCase):
         super().run(result)
         if len(result.failures) + len(result.errors) > before:
             print(self.release.diagnosis(), file=sys.stderr)
-
-
-class ReleasedChartTest(ReleaseTest):
-    """Tests of a release that was installed from the previous release's chart, but with the current image."""
-
-    @classmethod
-    def first_chart(cls) -> Path:
-        return released_chart.extract(Path(cls.release.directory.name))
-
-    def with_added_secrets(self, state: Object) -> Object:
-        """Returns a lasting state from before the upgrade, with the Secrets that the upgrade has added."""
-        secrets = self.release.lasting_state()["secrets"]
-        added = {name: secrets[name] for name in ("cairn-metrics", "cairn-storage-keys")}
-        return state | {"secrets": state["secrets"] | added}
