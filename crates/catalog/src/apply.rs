@@ -132,11 +132,7 @@ pub enum ApplyError {
 ///
 /// # Errors
 /// Every [`ApplyError`] is fatal.
-pub fn apply<T: Txn>(
-    txn: &mut T,
-    group: GroupId,
-    command: &Command,
-) -> Result<Applied, ApplyError> {
+pub fn apply(txn: &mut dyn Txn, group: GroupId, command: &Command) -> Result<Applied, ApplyError> {
     if !(1..=APPLY_VERSION).contains(&command.apply_version) {
         return Err(ApplyError::UnknownApplyVersion {
             version: command.apply_version,
@@ -176,7 +172,7 @@ pub fn apply<T: Txn>(
 ///
 /// # Errors
 /// The rows cannot be read.
-pub fn has_pending_cleanup<S: Store>(store: &S, now: Timestamp) -> Result<bool, StoreError> {
+pub fn has_pending_cleanup(store: &dyn Store, now: Timestamp) -> Result<bool, StoreError> {
     let row: GroupRow = record::get(store, &key::group())?.unwrap_or_default();
     Ok(row.pending_upload_cleanups > 0
         || row.has_condemned_to_forget
@@ -188,8 +184,8 @@ pub fn has_pending_cleanup<S: Store>(store: &S, now: Timestamp) -> Result<bool, 
 /// Returns the result of a command. A retry gets the stored result of the first attempt. A new request is
 /// executed unless its id is too old or too far in the future. `RunCleanup` always succeeds, and its result
 /// is not stored.
-fn execute<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn execute(
+    context: &mut CommandContext<'_>,
     command: &Command,
 ) -> Result<Result<Reply, Refusal>, StoreError> {
     let request = &command.request;
@@ -223,10 +219,7 @@ fn is_cleanup_only(command: &Command) -> bool {
 }
 
 /// Checks the settings guard of the request and executes the mutation.
-fn mutate<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    command: &Command,
-) -> Result<Reply, Error> {
+fn mutate(context: &mut CommandContext<'_>, command: &Command) -> Result<Reply, Error> {
     if let Some(guard) = command.request.guard
         && !query::settings::is_current(context.rows(), guard)?
     {
@@ -256,8 +249,8 @@ fn mutate<S: Store>(
     clippy::too_many_lines,
     reason = "a flat match with one arm per mutation"
 )]
-fn mutate_root<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn mutate_root(
+    context: &mut CommandContext<'_>,
     mutation: &RootMutation,
 ) -> Result<RootReply, Error> {
     match mutation {
@@ -342,8 +335,8 @@ fn mutate_root<S: Store>(
     clippy::too_many_lines,
     reason = "a flat match with one arm per mutation"
 )]
-fn mutate_data<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn mutate_data(
+    context: &mut CommandContext<'_>,
     mutation: &DataMutation,
 ) -> Result<DataReply, Error> {
     match mutation {

@@ -19,7 +19,7 @@ use crate::key::{self, ParsedKey, RowKey};
 use crate::record::group::{GroupRow, RequestRow, StateHashRow};
 use crate::record::quota::QuotasRow;
 use crate::record::{self, Record};
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 
 /// Number of inconsistencies after which an audit stops.
 const MAX_FOUND: usize = 100;
@@ -39,7 +39,7 @@ pub struct Inconsistency {
 ///
 /// # Errors
 /// A row cannot be read or decoded.
-pub fn audit<S: Store>(store: &S) -> Result<Vec<Inconsistency>, StoreError> {
+pub fn audit(store: &dyn Store) -> Result<Vec<Inconsistency>, StoreError> {
     let mut audit = Audit {
         store,
         found: Vec::new(),
@@ -99,12 +99,12 @@ fn until_of(row: Option<RequestRow>) -> Option<Timestamp> {
     row.map(|row| row.remembered_until)
 }
 
-struct Audit<'a, S> {
-    store: &'a S,
+struct Audit<'a> {
+    store: &'a dyn Store,
     found: Vec<Inconsistency>,
 }
 
-impl<S: Store> Audit<'_, S> {
+impl Audit<'_> {
     fn require(&mut self, holds: bool, problem: &'static str, key: &[u8]) {
         if !holds {
             self.found.push(Inconsistency {
@@ -116,13 +116,13 @@ impl<S: Store> Audit<'_, S> {
 }
 
 /// Row that is being checked.
-struct Row<'r, 'a, S> {
-    audit: &'r mut Audit<'a, S>,
+struct Row<'r, 'a> {
+    audit: &'r mut Audit<'a>,
     key: &'r [u8],
     value: &'r [u8],
 }
 
-impl<S: Store> Row<'_, '_, S> {
+impl Row<'_, '_> {
     fn decode<R: Record>(&self) -> Result<R, StoreError> {
         record::decode(Bytes::copy_from_slice(self.value))
     }

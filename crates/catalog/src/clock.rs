@@ -199,8 +199,8 @@ pub struct NextClock {
 ///
 /// # Errors
 /// The row cannot be read.
-pub fn next_clock<S: Store>(
-    store: &S,
+pub fn next_clock(
+    store: &dyn Store,
     group: GroupId,
     now: Timestamp,
     uptime: Uptime,
@@ -221,7 +221,7 @@ pub fn next_clock<S: Store>(
 }
 
 /// Returns the corrections of a group's clock, oldest first.
-pub(crate) fn corrections<S: Store>(store: &S) -> Result<Vec<Correction>, StoreError> {
+pub(crate) fn corrections(store: &dyn Store) -> Result<Vec<Correction>, StoreError> {
     let watch = record::get(store, &key::group())?.and_then(|row| row.watch);
     Ok(watch.map_or_else(Vec::new, |watch| watch.corrections))
 }
@@ -248,8 +248,8 @@ pub(crate) fn corrected(
 }
 
 /// Returns the lock of a version with this date as it ends in true time. Reads nothing without a retention.
-pub(crate) fn true_lock<S: Store>(
-    store: &S,
+pub(crate) fn true_lock(
+    store: &dyn Store,
     date: Timestamp,
     lock: ObjectLock,
 ) -> Result<ObjectLock, StoreError> {

@@ -17,7 +17,7 @@ use crate::store::{Store, StoreError, Writes};
 ///
 /// # Errors
 /// The row cannot be read.
-pub fn state_hash<S: Store>(store: &S) -> Result<u128, StoreError> {
+pub fn state_hash(store: &dyn Store) -> Result<u128, StoreError> {
     let row = record::get(store, &key::state_hash())?;
     Ok(row.map_or(0, |row| row.hash))
 }
@@ -26,7 +26,7 @@ pub fn state_hash<S: Store>(store: &S) -> Result<u128, StoreError> {
 ///
 /// # Errors
 /// The row cannot be read.
-pub fn group_clock<S: Store>(store: &S) -> Result<Timestamp, StoreError> {
+pub fn group_clock(store: &dyn Store) -> Result<Timestamp, StoreError> {
     let row = record::get(store, &key::group())?;
     Ok(row.map_or_default(|row| row.clock))
 }
@@ -35,7 +35,7 @@ pub fn group_clock<S: Store>(store: &S) -> Result<Timestamp, StoreError> {
 ///
 /// # Errors
 /// The row cannot be read.
-pub fn controls<S: Store>(store: &S) -> Result<Controls, StoreError> {
+pub fn controls(store: &dyn Store) -> Result<Controls, StoreError> {
     Ok(record::get(store, &key::root::controls())?.unwrap_or_default())
 }
 
@@ -43,7 +43,7 @@ pub fn controls<S: Store>(store: &S) -> Result<Controls, StoreError> {
 ///
 /// # Errors
 /// The row cannot be read.
-pub fn topology_epoch<S: Store>(store: &S) -> Result<u64, StoreError> {
+pub fn topology_epoch(store: &dyn Store) -> Result<u64, StoreError> {
     let row = record::get(store, &key::root::cluster())?;
     Ok(row.map_or(0, |row| row.topology_epoch.get()))
 }
@@ -53,7 +53,7 @@ pub fn topology_epoch<S: Store>(store: &S) -> Result<u64, StoreError> {
 ///
 /// # Errors
 /// The row cannot be read.
-pub fn group_founding<S: Store>(store: &S) -> Result<Option<(u16, GroupFounding)>, StoreError> {
+pub fn group_founding(store: &dyn Store) -> Result<Option<(u16, GroupFounding)>, StoreError> {
     let row = record::get(store, &key::root::cluster())?;
     Ok(row.and_then(|row| Some((row.info.data_group_count, row.founding?))))
 }
@@ -62,7 +62,7 @@ pub fn group_founding<S: Store>(store: &S) -> Result<Option<(u16, GroupFounding)
 ///
 /// # Errors
 /// The row cannot be read.
-pub fn replaced_bytes<S: Store>(store: &S) -> Result<ReplacedBytes, StoreError> {
+pub fn replaced_bytes(store: &dyn Store) -> Result<ReplacedBytes, StoreError> {
     let row = record::get(store, &key::data::collection())?;
     Ok(row.unwrap_or_default().replaced)
 }

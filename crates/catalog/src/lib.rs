@@ -50,4 +50,4 @@ pub use restore::feed::restore_feeds;
 pub use restore::quota::restore_shares;
 pub use restore::storage::forget_storage;
 pub use restore::{RestoredRoot, StoredBucket, restore_root, stored_buckets};
-pub use store::{Cursor, Overlay, OverlayCursor, Store, StoreError, Txn, Writes};
+pub use store::{BoxedCursor, Cursor, Overlay, Store, StoreError, Txn, Writes};

@@ -37,8 +37,8 @@ use crate::store::{Store, StoreError};
 ///
 /// # Errors
 /// The rows cannot be read or are inconsistent. A refusal is a valid reply, not an error.
-pub fn query<S: Store>(
-    store: &S,
+pub fn query(
+    store: &dyn Store,
     group: GroupId,
     query: &Query,
 ) -> Result<Result<View, Refusal>, StoreError> {
@@ -51,8 +51,8 @@ pub fn query<S: Store>(
 ///
 /// # Errors
 /// See [`query`].
-pub fn query_guarded<S: Store>(
-    store: &S,
+pub fn query_guarded(
+    store: &dyn Store,
     group: GroupId,
     guard: Option<SettingsGuard>,
     query: &Query,
@@ -76,7 +76,7 @@ pub fn query_guarded<S: Store>(
     }
 }
 
-fn query_root<S: Store>(store: &S, query: &RootQuery) -> Result<RootView, Error> {
+fn query_root(store: &dyn Store, query: &RootQuery) -> Result<RootView, Error> {
     match query {
         RootQuery::Topology { known } => topology::topology(store, *known, None),
         RootQuery::TopologyChanges { known } => topology::changes(store, *known),
@@ -113,7 +113,7 @@ fn query_root<S: Store>(store: &S, query: &RootQuery) -> Result<RootView, Error>
     }
 }
 
-fn query_data<S: Store>(store: &S, query: &DataQuery) -> Result<DataView, Error> {
+fn query_data(store: &dyn Store, query: &DataQuery) -> Result<DataView, Error> {
     match query {
         DataQuery::Object {
             bucket,

@@ -29,7 +29,7 @@ use cairn_schema::field::Field;
 use prost::Message;
 
 use crate::key::{self, RowKey};
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{BoxedCursor, Store, StoreError};
 
 /// Format version of all row types.
 const FORMAT_VERSION: u8 = 1;
@@ -80,43 +80,40 @@ fn decode_row<R: Record>(mut bytes: Bytes) -> Result<R, DecodeError> {
     }
 }
 
-pub(crate) fn get<S: Store, R: Record>(
-    store: &S,
-    key: &RowKey<R>,
-) -> Result<Option<R>, StoreError> {
+pub(crate) fn get<R: Record>(store: &dyn Store, key: &RowKey<R>) -> Result<Option<R>, StoreError> {
     store.get(key.as_bytes())?.map(decode).transpose()
 }
 
 /// Returns a cursor at the first row from `from` on, for a caller that stops at the first key without `prefix`.
-pub(crate) fn cursor_at<'a, S: Store>(
-    store: &'a S,
+pub(crate) fn cursor_at<'a>(
+    store: &'a dyn Store,
     prefix: &[u8],
     from: &[u8],
-) -> Result<S::Cursor<'a>, StoreError> {
+) -> Result<BoxedCursor<'a>, StoreError> {
     let mut cursor = store.cursor_before(&key::after_prefix(prefix.to_vec()));
     cursor.seek(from)?;
     Ok(cursor)
 }
 
 /// Like [`cursor_at`], for a caller that stops at the end of the table to which `from` belongs.
-pub(crate) fn table_cursor_at<'a, S: Store>(
-    store: &'a S,
+pub(crate) fn table_cursor_at<'a>(
+    store: &'a dyn Store,
     from: &[u8],
-) -> Result<S::Cursor<'a>, StoreError> {
+) -> Result<BoxedCursor<'a>, StoreError> {
     let table = from.get(..1).expect("a key starts with its table's tag");
     cursor_at(store, table, from)
 }
 
 /// Returns all rows whose keys start with `prefix`.
-pub(crate) fn all<S: Store, R: Record>(store: &S, prefix: &[u8]) -> Result<Vec<R>, StoreError> {
+pub(crate) fn all<R: Record>(store: &dyn Store, prefix: &[u8]) -> Result<Vec<R>, StoreError> {
     let rows = scan(store, prefix, prefix, usize::MAX)?;
     Ok(rows.into_iter().map(|(_, row)| row).collect())
 }
 
 /// Returns at most `limit` rows whose keys start with `prefix`, beginning at `from`. Each row is paired with
 /// the rest of its key after `prefix`.
-pub(crate) fn scan<S: Store, R: Record>(
-    store: &S,
+pub(crate) fn scan<R: Record>(
+    store: &dyn Store,
     prefix: &[u8],
     from: &[u8],
     limit: usize,

@@ -58,13 +58,10 @@ pub struct RestoredRoot {
 ///
 /// # Errors
 /// The rows cannot be read.
-pub fn stored_buckets<S: Store>(
-    store: &S,
-    group: GroupId,
-) -> Result<Vec<StoredBucket>, StoreError> {
+pub fn stored_buckets(store: &dyn Store, group: GroupId) -> Result<Vec<StoredBucket>, StoreError> {
     let mut table = key::data::bucket(BucketId::new(0)).into_bytes();
     table.truncate(1);
-    let rows = all::<_, BucketRow>(store, &table)?.into_iter();
+    let rows = all::<BucketRow>(store, &table)?.into_iter();
     rows.map(|(id, row)| {
         let id = id.try_into().map_err(|_| StoreError::Inconsistent {
             reason: "the key of a bucket has no id",
@@ -85,8 +82,8 @@ pub fn stored_buckets<S: Store>(
 ///
 /// # Errors
 /// The rows cannot be read, or contain no cluster.
-pub fn restore_root<T: Txn>(
-    txn: &mut T,
+pub fn restore_root(
+    txn: &mut dyn Txn,
     node: MetaNode,
     stored: Vec<StoredBucket>,
     root_user: &str,
@@ -117,11 +114,11 @@ pub fn restore_root<T: Txn>(
     quota::restore_ledgers(txn, raised)?;
 
     // Disks refuse writes below the epoch at which a later move has fenced them.
-    for (_, mut row) in all::<_, PlacementGroupRow>(txn, &key::root::placement_groups())? {
+    for (_, mut row) in all::<PlacementGroupRow>(txn, &key::root::placement_groups())? {
         row.0.epoch = Epoch::new(raised(row.0.epoch.get()));
         put(txn, key::root::placement_group(row.0.id), &row);
     }
-    let former = all::<_, MetaNodeRow>(txn, &key::root::meta_nodes())?;
+    let former = all::<MetaNodeRow>(txn, &key::root::meta_nodes())?;
     for (_, MetaNodeRow(old)) in &former {
         txn.delete(key::root::meta_node(old.id).into_bytes());
         let retired = key::root::retired_meta_node(old.id);
@@ -141,7 +138,7 @@ fn raised_to_micros(value: u64, now: Timestamp) -> u64 {
 }
 
 /// Makes every copy of the identities start over.
-fn raise_identity_version<T: Txn>(txn: &mut T, now: Timestamp) -> Result<(), StoreError> {
+fn raise_identity_version(txn: &mut dyn Txn, now: Timestamp) -> Result<(), StoreError> {
     let raised = |value| raised_to_micros(value, now);
     let mut accounts = record::get(txn, &key::root::identities())?.unwrap_or_default();
     accounts.epoch = Epoch::new(raised(accounts.epoch.get()));
@@ -153,8 +150,8 @@ fn raise_identity_version<T: Txn>(txn: &mut T, now: Timestamp) -> Result<(), Sto
     Ok(())
 }
 
-fn reconcile_buckets<T: Txn>(
-    txn: &mut T,
+fn reconcile_buckets(
+    txn: &mut dyn Txn,
     stored: Vec<StoredBucket>,
     last_bucket: BucketId,
     root_user: &str,
@@ -163,7 +160,7 @@ fn reconcile_buckets<T: Txn>(
     let mut restored = RestoredRoot::default();
     let mut stored: BTreeMap<_, _> = stored.into_iter().map(|one| (one.bucket, one)).collect();
     let after = |epoch: Epoch| Epoch::new(epoch.get().saturating_add(1));
-    for (_, mut row) in all::<_, DirectoryRow>(txn, &key::root::directory_prefix(""))? {
+    for (_, mut row) in all::<DirectoryRow>(txn, &key::root::directory_prefix(""))? {
         let is_deleted = matches!(row.state, BucketState::Draining { .. });
         if is_deleted || !stored.contains_key(&row.bucket) {
             let name = remove_entry(txn, row.bucket)?;
@@ -195,7 +192,7 @@ fn reconcile_buckets<T: Txn>(
 }
 
 /// Removes a bucket from the directory, and returns its name.
-fn remove_entry<T: Txn>(txn: &mut T, bucket: BucketId) -> Result<Option<BucketName>, StoreError> {
+fn remove_entry(txn: &mut dyn Txn, bucket: BucketId) -> Result<Option<BucketName>, StoreError> {
     let Some(entry) = entry_by_id(txn, bucket)? else {
         return Ok(None);
     };
@@ -211,8 +208,8 @@ fn remove_entry<T: Txn>(txn: &mut T, bucket: BucketId) -> Result<Option<BucketNa
 }
 
 /// Adds a bucket to the directory, and returns its name: `restored-<id>` if its own is taken.
-fn adopt<T: Txn>(
-    txn: &mut T,
+fn adopt(
+    txn: &mut dyn Txn,
     data: &StoredBucket,
     owner: &str,
     now: Timestamp,
@@ -244,10 +241,10 @@ fn adopt<T: Txn>(
     Ok(row.name)
 }
 
-fn all<S: Store, R: Record>(store: &S, table: &[u8]) -> Result<Vec<(Vec<u8>, R)>, StoreError> {
+fn all<R: Record>(store: &dyn Store, table: &[u8]) -> Result<Vec<(Vec<u8>, R)>, StoreError> {
     record::scan(store, table, table, usize::MAX)
 }
 
-fn put<T: Txn, R: Record>(txn: &mut T, key: RowKey<R>, row: &R) {
+fn put<R: Record>(txn: &mut dyn Txn, key: RowKey<R>, row: &R) {
     txn.put(key.into_bytes(), record::encode(row));
 }

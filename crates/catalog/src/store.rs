@@ -11,16 +11,13 @@ use std::error::Error;
 use bytes::Bytes;
 use cairn_schema::DecodeError;
 
-pub use overlay::{Overlay, OverlayCursor, Writes};
+pub use overlay::{Overlay, Writes};
 
 /// Read access to ordered rows. All reads see one consistent state, because the rows do not change while a
 /// `Store` is borrowed.
+///
+/// The catalog takes `&dyn Store`, so that its rules are compiled once, and not for each kind of store.
 pub trait Store {
-    /// Cursor over the rows.
-    type Cursor<'a>: Cursor
-    where
-        Self: 'a;
-
     /// Returns the value at `key`. This method must be fast, because commands and object reads consist mostly
     /// of such look-ups.
     ///
@@ -29,16 +26,19 @@ pub trait Store {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
 
     /// Creates a cursor without a current row. Cheap: does not read the store.
-    fn cursor(&self) -> Self::Cursor<'_>;
+    fn cursor(&self) -> BoxedCursor<'_>;
 
     /// Creates a cursor for a caller that ignores all rows from `end` on. The cursor may end there.
     ///
     /// A store that keeps markers for deleted rows should implement this method. Otherwise, a seek into an
     /// empty range steps over all markers up to the next row, however far away that is.
-    fn cursor_before(&self, _end: &[u8]) -> Self::Cursor<'_> {
+    fn cursor_before(&self, _end: &[u8]) -> BoxedCursor<'_> {
         self.cursor()
     }
 }
+
+/// Cursor of any store.
+pub type BoxedCursor<'a> = Box<dyn Cursor + 'a>;
 
 /// Position among ordered rows.
 pub trait Cursor {

@@ -6,7 +6,7 @@ use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use cairn_catalog::{Cursor, Store, StoreError, Txn};
+use cairn_catalog::{BoxedCursor, Cursor, Store, StoreError, Txn};
 
 /// In-memory [`Store`] that counts its reads. Clones start with zero counts; equality compares only the rows.
 #[derive(Debug, Default)]
@@ -78,27 +78,27 @@ impl PartialEq for BTreeStore {
 impl Eq for BTreeStore {}
 
 impl Store for BTreeStore {
-    type Cursor<'a> = BTreeCursor<'a>;
-
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.gets.fetch_add(1, Ordering::Relaxed);
         Ok(self.rows.get(key).cloned())
     }
 
-    fn cursor(&self) -> BTreeCursor<'_> {
-        BTreeCursor {
+    fn cursor(&self) -> BoxedCursor<'_> {
+        Box::new(BTreeCursor {
             store: self,
             end: None,
             rest: None,
             current: None,
-        }
+        })
     }
 
-    fn cursor_before(&self, end: &[u8]) -> BTreeCursor<'_> {
-        BTreeCursor {
+    fn cursor_before(&self, end: &[u8]) -> BoxedCursor<'_> {
+        Box::new(BTreeCursor {
+            store: self,
             end: Some(end.to_vec()),
-            ..self.cursor()
-        }
+            rest: None,
+            current: None,
+        })
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reads single rows and blobs of a point from its place, without a restore.
 
 use bytes::Bytes;
-use cairn_catalog::{Cursor, Store, StoreError};
+use cairn_catalog::{BoxedCursor, Cursor, Store, StoreError};
 use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::{Query, Refusal, View};
 use futures::future::BoxFuture;
@@ -99,7 +99,7 @@ impl PointReader {
     /// Returns the next rows of a group after a key, which may be empty; none at the group's end.
     pub(super) async fn rows(&self, group: GroupId, after: Bytes) -> Result<Vec<Row>, Error> {
         self.read_group(group, move |rows| {
-            let mut cursor = rows.cursor();
+            let mut cursor = rows.group_cursor();
             cursor.seek(&[&after[..], &[0]].concat())?;
             let mut batch = Vec::new();
             let mut len = 0;
@@ -132,17 +132,18 @@ impl PointReader {
 }
 
 impl Store for GroupRows<'_> {
-    type Cursor<'a>
-        = GroupCursor<'a>
-    where
-        Self: 'a;
-
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let value = self.tree.get(self.nodes, &[&self.prefix, key].concat());
         value.map_err(to_store_error)
     }
 
-    fn cursor(&self) -> GroupCursor<'_> {
+    fn cursor(&self) -> BoxedCursor<'_> {
+        Box::new(self.group_cursor())
+    }
+}
+
+impl GroupRows<'_> {
+    fn group_cursor(&self) -> GroupCursor<'_> {
         GroupCursor {
             cursor: self.tree.cursor(self.nodes),
             prefix: self.prefix,

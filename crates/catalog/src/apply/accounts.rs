@@ -15,7 +15,7 @@ use crate::key;
 use crate::query::{directory, identity};
 use crate::record::account::{AccountIdRow, AccountRow, IdentitiesRow};
 use crate::record::identity::AccountChangeRow;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
 /// Maximum number of accounts. There is a limit because every gateway keeps all accounts in memory.
 const MAX_ACCOUNTS: u32 = 10_000;
@@ -23,8 +23,8 @@ const MAX_ACCOUNTS: u32 = 10_000;
 /// Maximum number of access keys of one account.
 const MAX_KEYS: usize = 8;
 
-pub(super) fn change<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn change(
+    context: &mut CommandContext<'_>,
     mutation: &AccountMutation,
 ) -> Result<RootReply, Error> {
     match mutation {
@@ -39,11 +39,7 @@ pub(super) fn change<S: Store>(
 
 /// Creates an account or replaces its fields, except the creation time and the access keys. If `is_new` is
 /// set, the request is refused when the account already exists.
-fn put<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    account: &Account,
-    is_new: bool,
-) -> Result<(), Error> {
+fn put(context: &mut CommandContext<'_>, account: &Account, is_new: bool) -> Result<(), Error> {
     let cluster = topology::cluster(context)?;
     if let Err(error) = account.check() {
         return Err(limits::malformed(&error.to_string()).into());
@@ -84,8 +80,8 @@ fn put<S: Store>(
 
 /// Updates the e-mail index when an account's address changes. Refuses an address that belongs to another
 /// account.
-fn update_email<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn update_email(
+    context: &mut CommandContext<'_>,
     old: Option<&Account>,
     account: &Account,
 ) -> Result<(), Error> {
@@ -110,7 +106,7 @@ fn update_email<S: Store>(
 }
 
 /// Deletes an account with its access keys, unless the account owns buckets or identity records.
-fn delete<S: Store>(context: &mut CommandContext<'_, S>, id: &CanonicalId) -> Result<(), Error> {
+fn delete(context: &mut CommandContext<'_>, id: &CanonicalId) -> Result<(), Error> {
     let Some(AccountRow(entry)) = context.get(&key::root::account(id))? else {
         return Ok(());
     };
@@ -141,8 +137,8 @@ fn delete<S: Store>(context: &mut CommandContext<'_, S>, id: &CanonicalId) -> Re
 
 /// Adds an access key to an account, or replaces that account's key with the same id. Refused if the id
 /// belongs to another account.
-fn put_key<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn put_key(
+    context: &mut CommandContext<'_>,
     account: &CanonicalId,
     issued: &IssuedKey,
 ) -> Result<(), Error> {
@@ -176,10 +172,7 @@ fn put_key<S: Store>(
     Ok(())
 }
 
-fn delete_key<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    id: &AccessKeyId,
-) -> Result<(), Error> {
+fn delete_key(context: &mut CommandContext<'_>, id: &AccessKeyId) -> Result<(), Error> {
     let Some(mut entry) = owner_of(context, id)? else {
         return Ok(());
     };
@@ -191,10 +184,7 @@ fn delete_key<S: Store>(
 }
 
 /// Replaces the sealed secrets that are still stored as the sender has read them.
-fn reseal_keys<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    keys: &[ResealedKey],
-) -> Result<(), Error> {
+fn reseal_keys(context: &mut CommandContext<'_>, keys: &[ResealedKey]) -> Result<(), Error> {
     if keys.len() > ResealedKey::MAX_PER_MUTATION {
         return Err(limits::malformed("at most 1000 secrets can be sealed again at once").into());
     }
@@ -214,8 +204,8 @@ fn reseal_keys<S: Store>(
 }
 
 /// Reads the account that an access key belongs to; `None` if the key does not exist.
-fn owner_of<S: Store>(
-    context: &CommandContext<'_, S>,
+fn owner_of(
+    context: &CommandContext<'_>,
     id: &AccessKeyId,
 ) -> Result<Option<AccountEntry>, StoreError> {
     let Some(owner) = context.get(&key::root::access_key(id))? else {
@@ -229,27 +219,19 @@ fn owner_of<S: Store>(
 }
 
 /// Reads the number of accounts and the epoch that they all share. Gateways use this epoch to detect changes.
-fn identities<S: Store>(context: &CommandContext<'_, S>) -> Result<IdentitiesRow, StoreError> {
+fn identities(context: &CommandContext<'_>) -> Result<IdentitiesRow, StoreError> {
     Ok(context.get(&key::root::identities())?.unwrap_or_default())
 }
 
 /// Writes the row of an account, and `row` with its epoch incremented.
-fn put_account<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    row: IdentitiesRow,
-    entry: AccountEntry,
-) {
+fn put_account(context: &mut CommandContext<'_>, row: IdentitiesRow, entry: AccountEntry) {
     let row_key = key::root::account(&entry.account.id);
     put_identities(context, row, &entry.account.id);
     context.put(row_key, &AccountRow(entry));
 }
 
 /// Increments the epoch that all accounts share, writes `row`, and records which account has changed.
-fn put_identities<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    mut row: IdentitiesRow,
-    changed: &CanonicalId,
-) {
+fn put_identities(context: &mut CommandContext<'_>, mut row: IdentitiesRow, changed: &CanonicalId) {
     row.epoch = Epoch::new(row.epoch.get().saturating_add(1));
     context.put(key::root::identities(), &row);
     if context.apply_version() >= IDENTITY_VERSION {

@@ -14,17 +14,14 @@ use super::context::{CommandContext, subtract};
 use super::{digest, limits};
 use crate::error::Error;
 use crate::record::blob::{BlobReferrer, BlobRow, DegradedRow};
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::StoreError;
 use crate::{key, record};
 
 /// Checks that new blobs may be committed: they belong to this group and nothing refers to them yet.
 ///
 /// Blobs that are freed, condemned or older than the collection horizon are refused, because their shards may
 /// already be removed.
-pub(super) fn check_new<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    extents: &[Extent],
-) -> Result<(), Error> {
+pub(super) fn check_new(context: &mut CommandContext<'_>, extents: &[Extent]) -> Result<(), Error> {
     if extents.is_empty() {
         return Ok(());
     }
@@ -56,8 +53,8 @@ pub(super) fn check_new<S: Store>(
 
 /// Records that `referrer` refers to the blobs of `extents`. Also records any missing shards of these blobs.
 /// The blobs must have passed `check_new`.
-pub(super) fn add_references<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn add_references(
+    context: &mut CommandContext<'_>,
     referrer: &BlobReferrer,
     extents: &[Extent],
 ) -> Result<(), StoreError> {
@@ -77,8 +74,8 @@ pub(super) fn add_references<S: Store>(
 }
 
 /// Adds a referrer to referenced blobs. Refuses if a blob would then have more than `limit` referrers.
-pub(super) fn share<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn share(
+    context: &mut CommandContext<'_>,
     referrer: &BlobReferrer,
     extents: &[Extent],
     limit: usize,
@@ -97,8 +94,8 @@ pub(super) fn share<S: Store>(
 }
 
 /// Removes the references of a version or part that is removed, and frees the blobs that have no others.
-pub(super) fn free<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn free(
+    context: &mut CommandContext<'_>,
     referrer: &BlobReferrer,
     extents: &[Extent],
 ) -> Result<(), StoreError> {
@@ -108,8 +105,8 @@ pub(super) fn free<S: Store>(
 }
 
 /// Marks blobs as freed that are in no digest, such as new ones that turn out not to be needed.
-pub(super) fn free_unreferenced<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn free_unreferenced(
+    context: &mut CommandContext<'_>,
     extents: &[Extent],
 ) -> Result<(), StoreError> {
     extents
@@ -119,8 +116,8 @@ pub(super) fn free_unreferenced<S: Store>(
 
 /// Like [`free`] for a version or part that lives on with another copy of the bytes. Restored metadata may refer
 /// to the blobs, so they are counted in `ReplacedBytes` when they are freed.
-pub(super) fn free_replaced<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn free_replaced(
+    context: &mut CommandContext<'_>,
     referrer: &BlobReferrer,
     extents: &[Extent],
 ) -> Result<(), StoreError> {
@@ -131,8 +128,8 @@ pub(super) fn free_replaced<S: Store>(
 }
 
 /// Removes one reference, and frees the blob if that was the last one.
-fn release<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn release(
+    context: &mut CommandContext<'_>,
     referrer: &BlobReferrer,
     extent: &Extent,
     mut is_replaced: bool,
@@ -163,8 +160,8 @@ fn release<S: Store>(
     mark_freed(context, extent, replaced_at)
 }
 
-fn mark_freed<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn mark_freed(
+    context: &mut CommandContext<'_>,
     extent: &Extent,
     replaced_at: u64,
 ) -> Result<(), StoreError> {
@@ -186,8 +183,8 @@ fn mark_freed<S: Store>(
 }
 
 /// Removes a blob from the table of degraded blobs, if it is there.
-pub(super) fn forget_degraded<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn forget_degraded(
+    context: &mut CommandContext<'_>,
     blob: BlobId,
 ) -> Result<(), StoreError> {
     if context.get(&key::data::degraded(blob))?.is_none() {
@@ -203,8 +200,8 @@ pub(super) fn forget_degraded<S: Store>(
 ///
 /// Some blobs cannot be committed anyway: those that are freed, already condemned or older than the
 /// collection horizon. They are returned too, but nothing is written for them.
-pub(super) fn condemn<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn condemn(
+    context: &mut CommandContext<'_>,
     blobs: &[BlobId],
 ) -> Result<DataReply, Error> {
     limits::check_item_count(blobs.len())?;
@@ -240,8 +237,8 @@ pub(super) fn condemn<S: Store>(
 ///
 /// A delayed request may still try to commit a condemned blob. The blob's row is therefore kept until the
 /// blob is older than the collection horizon.
-pub(super) fn forget<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn forget(
+    context: &mut CommandContext<'_>,
     blobs: &[BlobId],
 ) -> Result<DataReply, Error> {
     limits::check_item_count(blobs.len())?;
@@ -269,8 +266,8 @@ pub(super) fn forget<S: Store>(
 
 /// Raises the collection horizon; a lower value has no effect. Condemned blobs older than the new horizon no
 /// longer need their rows. The cleanup after this and later commands deletes those rows.
-pub(super) fn raise_horizon<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn raise_horizon(
+    context: &mut CommandContext<'_>,
     horizon: Timestamp,
 ) -> Result<DataReply, Error> {
     // If the horizon were ahead of the clock, blobs that are being written now could not be committed.
@@ -285,8 +282,8 @@ pub(super) fn raise_horizon<S: Store>(
 }
 
 /// Deletes the rows of at most `limit` condemned blobs that are older than the collection horizon.
-pub(super) fn forget_condemned_before_horizon<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn forget_condemned_before_horizon(
+    context: &mut CommandContext<'_>,
     limit: usize,
 ) -> Result<(), StoreError> {
     if !context.group_row().has_condemned_to_forget {
@@ -306,8 +303,8 @@ fn is_before_horizon(blob: BlobId, horizon: Timestamp) -> bool {
 }
 
 /// Returns at most `limit` condemned blobs that are older than the horizon, oldest first.
-fn condemned_before_horizon<S: Store>(
-    context: &CommandContext<'_, S>,
+fn condemned_before_horizon(
+    context: &CommandContext<'_>,
     horizon: Timestamp,
     limit: usize,
 ) -> Result<Vec<BlobId>, StoreError> {
@@ -325,10 +322,7 @@ fn condemned_before_horizon<S: Store>(
     Ok(blobs)
 }
 
-fn forget_condemned<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    blob: BlobId,
-) -> Result<(), StoreError> {
+fn forget_condemned(context: &mut CommandContext<'_>, blob: BlobId) -> Result<(), StoreError> {
     context.delete(key::data::blob(blob));
     context.delete(key::data::condemned(blob));
     let count = &mut context.collection()?.condemned;

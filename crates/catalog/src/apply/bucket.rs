@@ -23,7 +23,7 @@ use super::{bucket_settings, import, key_versions, limits, upload};
 use crate::error::Error;
 use crate::record::bucket::{BucketHorizonRow, BucketRow, RangeRow, Scheduling};
 use crate::record::upload::UploadRow;
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::StoreError;
 use crate::{key, record};
 
 /// Maximum number of rows that one command deletes from the index of drained buckets.
@@ -32,8 +32,8 @@ const MAX_DRAINED_REMOVALS: usize = 1_000;
 /// Creates a bucket with its initial settings and a single range that contains all keys. Repeating the
 /// request has no effect. Refused if the bucket's epoch has advanced beyond `epoch`, or if the bucket was
 /// already drained.
-pub(super) fn open<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn open(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     name: &BucketName,
     epoch: Epoch,
@@ -80,8 +80,8 @@ pub(super) fn open<S: Store>(
 
 /// Blocks further writes of objects. Refused if the bucket has versions; open uploads do not count.
 /// The bucket of a cancelled import is purged instead.
-pub(super) fn fence<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn fence(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     epoch: Epoch,
 ) -> Result<DataReply, Error> {
@@ -105,8 +105,8 @@ pub(super) fn fence<S: Store>(
 ///
 /// A later request to fence the bucket at the same epoch succeeds as a repetition. Any client that finishes
 /// an interrupted deletion therefore also finishes an interrupted purge.
-pub(super) fn purge<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn purge(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     epoch: Epoch,
 ) -> Result<DataReply, Error> {
@@ -124,8 +124,8 @@ pub(super) fn purge<S: Store>(
 
 /// Allows writes of objects again. Stores the new epoch even if the bucket is not fenced, so that a delayed
 /// request to fence the bucket is refused.
-pub(super) fn unfence<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn unfence(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     epoch: Epoch,
 ) -> Result<DataReply, Error> {
@@ -147,8 +147,8 @@ pub(super) fn unfence<S: Store>(
 ///
 /// Cost: one seek to find the uploads, and one per upload to find its parts. The first seek may have to
 /// skip many deleted rows.
-pub(super) fn drain<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn drain(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     epoch: Epoch,
     opened_below: BucketId,
@@ -198,8 +198,8 @@ pub(super) fn drain<S: Store>(
 
 /// Validates a request to fence or unfence a bucket; `is_fenced` is the requested state. Returns the bucket's
 /// row, or `None` if the request was already applied. Refuses a request with an outdated epoch.
-fn row_before_step<S: Store>(
-    context: &CommandContext<'_, S>,
+fn row_before_step(
+    context: &CommandContext<'_>,
     bucket: BucketId,
     epoch: Epoch,
     is_fenced: bool,
@@ -219,10 +219,7 @@ pub(super) fn stale_step(bucket: BucketId) -> Error {
 
 /// Whether the bucket was drained. Call this only for a bucket that has no row, because the result is `true`
 /// for every id below the bucket horizon, even if that bucket still exists.
-fn was_drained<S: Store>(
-    context: &CommandContext<'_, S>,
-    bucket: BucketId,
-) -> Result<bool, StoreError> {
+fn was_drained(context: &CommandContext<'_>, bucket: BucketId) -> Result<bool, StoreError> {
     let horizon = context.get(&key::data::bucket_horizon())?;
     if horizon.is_some_and(|row| bucket < row.horizon) {
         return Ok(true);
@@ -235,8 +232,8 @@ fn was_drained<S: Store>(
 /// All buckets with ids below `opened_below` were opened at some time. If one of them does not exist, it was
 /// drained. The highest `opened_below` so far is therefore stored as the bucket horizon, and only drained
 /// buckets with ids at or above the horizon need an index row.
-fn record_drained<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn record_drained(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     opened_below: BucketId,
 ) -> Result<(), StoreError> {
@@ -269,8 +266,8 @@ fn record_drained<S: Store>(
 }
 
 /// Returns at most `limit` open uploads of a bucket, in listing order.
-fn first_uploads<S: Store>(
-    context: &CommandContext<'_, S>,
+fn first_uploads(
+    context: &CommandContext<'_>,
     bucket: BucketId,
     limit: usize,
 ) -> Result<Vec<(UploadKey, UploadInfo)>, StoreError> {

@@ -22,7 +22,7 @@ use crate::key::RowKey;
 use crate::record::Record;
 use crate::record::bucket::{BucketRow, Scheduling};
 use crate::record::settings::{BucketAclRow, BucketDocumentRow, BucketPolicyRow};
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 use crate::{key, record};
 
 /// Changes one setting of a bucket and returns the resulting settings epoch. Existing objects are not
@@ -30,8 +30,8 @@ use crate::{key, record};
 ///
 /// `epoch` is the epoch that the caller read from the bucket's directory entry. The change is refused if that
 /// epoch has advanced, for example because a deletion of the bucket was started and then cancelled.
-pub(super) fn change<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn change(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     epoch: Epoch,
     change: &SettingChange,
@@ -79,8 +79,8 @@ pub(super) fn change<S: Store>(
 }
 
 /// Writes the initial settings of a bucket, except those stored in the bucket's own row.
-pub(super) fn put_initial<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn put_initial(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     initial: BucketSettings,
 ) {
@@ -94,15 +94,12 @@ pub(super) fn put_initial<S: Store>(
 }
 
 /// Removes all settings of a bucket, except those stored in the bucket's own row.
-pub(super) fn remove<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    bucket: BucketId,
-) -> Result<(), StoreError> {
+pub(super) fn remove(context: &mut CommandContext<'_>, bucket: BucketId) -> Result<(), StoreError> {
     set_row(context, key::data::bucket_acl(bucket), None)?;
     set_row(context, key::data::bucket_policy(bucket), None)?;
     let prefix = key::data::bucket_documents(bucket);
     let limit = DocumentKind::ALL.len();
-    let rows = record::scan::<_, BucketDocumentRow>(context.rows(), &prefix, &prefix, limit)?;
+    let rows = record::scan::<BucketDocumentRow>(context.rows(), &prefix, &prefix, limit)?;
     for (suffix, _) in rows {
         let kind = key::data::parse_document_kind(&suffix)?;
         context.delete(key::data::bucket_document(bucket, kind));
@@ -111,8 +108,8 @@ pub(super) fn remove<S: Store>(
 }
 
 /// Gives the bucket the consumers and feeds that a stored change calls for. May rewrite the bucket's row.
-fn update_feeds<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn update_feeds(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     change: &SettingChange,
 ) -> Result<(), Error> {
@@ -132,8 +129,8 @@ fn update_feeds<S: Store>(
 }
 
 /// Writes a row, or deletes the row if `new` is `None`. Returns whether the row changed.
-fn set_row<S: Store, R: Record + PartialEq>(
-    context: &mut CommandContext<'_, S>,
+fn set_row<R: Record + PartialEq>(
+    context: &mut CommandContext<'_>,
     row_key: RowKey<R>,
     new: Option<&R>,
 ) -> Result<bool, StoreError> {
@@ -148,8 +145,8 @@ fn set_row<S: Store, R: Record + PartialEq>(
 
 /// Records whether a bucket has a lifecycle document, and starts a scan if it has one. Returns whether `row`
 /// changed.
-fn set_scheduling<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn set_scheduling(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     row: &mut BucketRow,
     has_document: bool,

@@ -9,13 +9,9 @@ use super::topology;
 use crate::error::Error;
 use crate::key;
 use crate::record::cluster::ClusterKeyRow;
-use crate::store::Store;
 
 /// Creates a key, or replaces its previous revision.
-pub(super) fn put<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    new: &ClusterKey,
-) -> Result<RootReply, Error> {
+pub(super) fn put(context: &mut CommandContext<'_>, new: &ClusterKey) -> Result<RootReply, Error> {
     let mut cluster = topology::cluster(context)?;
     check_limits(new)?;
     let row_key = key::root::cluster_key(&new.name);

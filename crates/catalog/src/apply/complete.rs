@@ -25,7 +25,7 @@ use crate::error::Error;
 use crate::key;
 use crate::record::object::ObjectRow;
 use crate::record::upload::UploadRow;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
 /// Parameters of a `CompleteUpload` mutation.
 pub(super) struct Completion<'a> {
@@ -40,8 +40,8 @@ pub(super) struct Completion<'a> {
 
 /// Creates a version from the listed parts of an upload and removes the other parts. The rows of the listed
 /// parts are kept, because the version refers to them.
-pub(super) fn complete<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn complete(
+    context: &mut CommandContext<'_>,
     completion: &Completion<'_>,
 ) -> Result<DataReply, Error> {
     let upload = completion.upload;
@@ -113,8 +113,8 @@ pub(super) fn complete<S: Store>(
 
 /// Answers a request to complete an upload that is already completed. If the request lists the same parts, it
 /// gets the original reply; otherwise it is refused. `order` identifies the version that the upload created.
-fn repeated_reply<S: Store>(
-    context: &CommandContext<'_, S>,
+fn repeated_reply(
+    context: &CommandContext<'_>,
     completion: &Completion<'_>,
     order: Order,
 ) -> Result<DataReply, Error> {
@@ -318,8 +318,8 @@ fn content(completion: &Completion<'_>, listed: &[StoredPart], held: &[StoredPar
 }
 
 /// Removes the open upload and all its parts from listings and counters, and deletes the unused parts.
-fn close_upload<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn close_upload(
+    context: &mut CommandContext<'_>,
     upload: &UploadKey,
     info: &UploadInfo,
     listed: &[StoredPart],

@@ -11,7 +11,7 @@ use crate::key;
 use crate::record::bucket::Scheduling;
 use crate::record::group::Correction;
 use crate::restore::stored_buckets;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -22,8 +22,8 @@ const EARLIEST_RIGHT_TIME: Timestamp = Timestamp::from_millis(1_767_225_600_000)
 const MAX_CORRECTIONS: usize = 64;
 
 /// Executes `DataMutation::ConfirmClock`.
-pub(super) fn confirm<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn confirm(
+    context: &mut CommandContext<'_>,
     today: Timestamp,
     was_behind: bool,
 ) -> Result<DataReply, Error> {
@@ -51,7 +51,7 @@ pub(super) fn confirm<S: Store>(
 }
 
 /// Returns what the wrong clock has left in the future to the group's clock.
-fn rewind<S: Store>(context: &mut CommandContext<'_, S>) -> Result<(), StoreError> {
+fn rewind(context: &mut CommandContext<'_>) -> Result<(), StoreError> {
     // No lower than the clock: blobs of running writes may have been condemned without a row, and removed.
     let now = context.clock();
     let collection = context.collection()?;

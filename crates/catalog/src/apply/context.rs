@@ -27,9 +27,9 @@ use crate::store::{Overlay, Store, StoreError, Txn, Writes};
 const MAX_PART_REMOVALS: usize = 1_000;
 
 /// Clock, random bits and pending writes of the command being applied. Reads include the pending writes.
-pub(super) struct CommandContext<'a, S> {
-    stored: &'a S,
-    rows: Overlay<'a, S>,
+pub(super) struct CommandContext<'a> {
+    stored: &'a dyn Store,
+    rows: Overlay<'a>,
     group: GroupId,
     random: u128,
     apply_version: u32,
@@ -53,10 +53,15 @@ struct CachedRows {
     charges: BTreeMap<BucketId, (CanonicalId, Usage)>,
 }
 
-impl<'a, S: Store> CommandContext<'a, S> {
+impl<'a> CommandContext<'a> {
     /// Creates a context with no pending writes. The caller must already have advanced `row.clock` to the
     /// time of the command.
-    pub(super) fn new(store: &'a S, group: GroupId, row: GroupRow, command: &'a Command) -> Self {
+    pub(super) fn new(
+        store: &'a dyn Store,
+        group: GroupId,
+        row: GroupRow,
+        command: &'a Command,
+    ) -> Self {
         let system_time = command.uptime.map_or(row.clock, |_| command.proposed);
         let cached = CachedRows {
             group: row,
@@ -163,12 +168,12 @@ impl<'a, S: Store> CommandContext<'a, S> {
 
     /// Returns a view of all rows that includes the pending writes. Changes to `CachedRows` are not visible
     /// in it.
-    pub(super) fn rows(&self) -> &Overlay<'a, S> {
+    pub(super) fn rows(&self) -> &Overlay<'a> {
         &self.rows
     }
 
     /// Returns the rows as they were before the command.
-    pub(super) fn stored(&self) -> &S {
+    pub(super) fn stored(&self) -> &dyn Store {
         self.stored
     }
 

@@ -20,8 +20,8 @@ const MAX_COUNTED_BUCKETS: usize = 100_000;
 
 /// Records the founding of further groups. The record cannot change until they are open, so all nodes found
 /// them with the same voters.
-pub(super) fn add<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn add(
+    context: &mut CommandContext<'_>,
     cluster: &mut ClusterRow,
     total: u16,
     voters: &[NodeId],
@@ -75,8 +75,8 @@ pub(super) fn open(cluster: &mut ClusterRow, total: u16) -> Result<bool, Error> 
 ///
 /// The load of a group is its size plus the average size of a bucket for each of its buckets, because empty
 /// buckets may grow. Groups with equal loads take turns.
-pub(super) fn assign<S: Store>(
-    store: &S,
+pub(super) fn assign(
+    store: &dyn Store,
     cluster: &mut ClusterRow,
     bucket: BucketId,
     candidates: &[(GroupId, u64)],
@@ -111,10 +111,7 @@ pub(super) fn assign<S: Store>(
 }
 
 /// Takes a deleted bucket out of the count of its group, if buckets are counted.
-pub(super) fn release<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    group: GroupId,
-) -> Result<(), StoreError> {
+pub(super) fn release(context: &mut CommandContext<'_>, group: GroupId) -> Result<(), StoreError> {
     if let Some(mut cluster) = context.get(&key::root::cluster())?
         && let Some(count) = count_of(&mut cluster.bucket_counts, group)
     {
@@ -124,12 +121,11 @@ pub(super) fn release<S: Store>(
     Ok(())
 }
 
-fn count_buckets<S: Store>(store: &S, group_count: u16) -> Result<Vec<u64>, StoreError> {
+fn count_buckets(store: &dyn Store, group_count: u16) -> Result<Vec<u64>, StoreError> {
     let mut counts = vec![0; group_count.into()];
     let mut table = key::root::range_locations_of(BucketId::new(0));
     table.truncate(1);
-    for (_, row) in record::scan::<_, RangeLocationRow>(store, &table, &table, MAX_COUNTED_BUCKETS)?
-    {
+    for (_, row) in record::scan::<RangeLocationRow>(store, &table, &table, MAX_COUNTED_BUCKETS)? {
         if let Some(count) = count_of(&mut counts, row.group) {
             *count += 1;
         }

@@ -10,11 +10,10 @@ use crate::error::Error;
 use crate::key;
 use crate::record::object::VersionRow;
 use crate::record::upload::UploadRow;
-use crate::store::Store;
 
 /// Replaces each sealed key that is still stored in its old form.
-pub(super) fn reseal<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn reseal(
+    context: &mut CommandContext<'_>,
     keys: &[ResealedDataKey],
 ) -> Result<DataReply, Error> {
     limits::check_item_count(keys.len())?;

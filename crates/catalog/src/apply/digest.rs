@@ -8,15 +8,15 @@ use cairn_types::namespace::DIGEST_VERSION;
 use super::context::CommandContext;
 use crate::record::blob::BlobRow;
 use crate::record::group::Digested;
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 use crate::{key, record};
 
 /// Number of blob rows per step of the build. Each costs a random read, for which other commands wait.
 const BUILD_STEP_LEN: usize = 500;
 
 /// Adds `change` to the digest that covers `blob`, unless the build has yet to reach the blob.
-pub(super) fn add<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn add(
+    context: &mut CommandContext<'_>,
     blob: BlobId,
     change: Digest,
 ) -> Result<(), StoreError> {
@@ -35,8 +35,8 @@ pub(super) fn add<S: Store>(
 }
 
 /// Makes a step of the build: the first one as soon as the apply version allows, and further ones if `is_requested`.
-pub(super) fn build<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn build(
+    context: &mut CommandContext<'_>,
     is_requested: bool,
 ) -> Result<(), StoreError> {
     if context.apply_version() < DIGEST_VERSION || context.group() == GroupId::ROOT {
@@ -63,8 +63,8 @@ pub(super) fn build<S: Store>(
 }
 
 /// Returns the rows of one step, and the state after it.
-fn read_step<S: Store>(
-    store: &S,
+fn read_step(
+    store: &dyn Store,
     from: BlobId,
 ) -> Result<(Vec<(BlobId, BlobRow)>, Digested), StoreError> {
     let mut rows = Vec::new();

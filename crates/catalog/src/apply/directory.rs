@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::key;
 use crate::query::{directory, quota};
 use crate::record::directory::{BucketNameRow, DirectoryRow, RangeLocationRow};
-use crate::store::{Cursor, Store};
+use crate::store::Store;
 
 /// Maximum length of an owner's id, in bytes.
 const MAX_OWNER_LEN: usize = 256;
@@ -20,8 +20,8 @@ const MAX_OWNER_LEN: usize = 256;
 /// Adds a bucket in state `Creating`, which reserves its name.
 ///
 /// The least loaded of `candidates` stores all of its keys.
-pub(super) fn reserve<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn reserve(
+    context: &mut CommandContext<'_>,
     name: &BucketName,
     owner: &str,
     initial: &InitialSettings,
@@ -75,8 +75,8 @@ pub(super) fn reserve<S: Store>(
 }
 
 /// Changes the state of a bucket from `Creating` to `Active`.
-pub(super) fn activate<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn activate(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     epoch: Epoch,
 ) -> Result<RootReply, Error> {
@@ -88,8 +88,8 @@ pub(super) fn activate<S: Store>(
 }
 
 /// Changes the state of a bucket from `Active` to `Deleting`.
-pub(super) fn begin_delete<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn begin_delete(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     epoch: Epoch,
 ) -> Result<RootReply, Error> {
@@ -100,8 +100,8 @@ pub(super) fn begin_delete<S: Store>(
 }
 
 /// Changes the state of a bucket from `Deleting` back to `Active`.
-pub(super) fn revive<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn revive(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     epoch: Epoch,
 ) -> Result<RootReply, Error> {
@@ -116,8 +116,8 @@ pub(super) fn revive<S: Store>(
 /// The new state contains `opened_below`, the lowest bucket id that a data group may still have to open.
 /// Every bucket with a lower id has been opened already. If a data group does not have such a bucket, the
 /// bucket must have been deleted, so the group refuses a delayed request to open it.
-pub(super) fn commit_delete<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn commit_delete(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     epoch: Epoch,
 ) -> Result<RootReply, Error> {
@@ -132,8 +132,8 @@ pub(super) fn commit_delete<S: Store>(
 }
 
 /// Removes a draining bucket from the directory, which makes its name available again.
-pub(super) fn release<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn release(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
 ) -> Result<RootReply, Error> {
     let Some(entry) = directory::entry_by_id(context.rows(), bucket)? else {
@@ -160,8 +160,8 @@ pub(super) fn release<S: Store>(
 ///
 /// Refused if the entry has changed more than once since then. A single change is accepted, because the
 /// request may be a retry of that very change.
-fn entry_for_step<S: Store>(
-    context: &CommandContext<'_, S>,
+fn entry_for_step(
+    context: &CommandContext<'_>,
     bucket: BucketId,
     epoch: Epoch,
 ) -> Result<BucketEntry, Error> {
@@ -177,8 +177,8 @@ fn entry_for_step<S: Store>(
 /// `from`.
 ///
 /// Repeating the latest change has no effect. Any other request with an outdated epoch is refused.
-fn change_state<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn change_state(
+    context: &mut CommandContext<'_>,
     mut entry: BucketEntry,
     epoch: Epoch,
     from: BucketState,
@@ -212,7 +212,7 @@ fn next(epoch: Epoch) -> Epoch {
 
 /// Returns the lowest id among the buckets in state `Creating`. If there are none, returns the id that the
 /// next bucket will get.
-fn first_unopened_bucket<S: Store>(context: &CommandContext<'_, S>) -> Result<BucketId, Error> {
+fn first_unopened_bucket(context: &CommandContext<'_>) -> Result<BucketId, Error> {
     let mut cursor = context.rows().cursor();
     cursor.seek(&key::root::pending_buckets())?;
     let row = cursor.current();

@@ -20,7 +20,6 @@ use super::context::CommandContext;
 use super::limits;
 use crate::error::Error;
 use crate::key;
-use crate::store::Store;
 
 /// Maximum length of the lines in one entry, in bytes.
 const MAX_LINES_LEN: usize = 256 * 1024;
@@ -28,8 +27,8 @@ const MAX_LINES_LEN: usize = 256 * 1024;
 /// Maximum length of the lines or keys that one command appends, in bytes.
 const MAX_APPEND_LEN: usize = 1 << 20;
 
-pub(super) fn change<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn change(
+    context: &mut CommandContext<'_>,
     mutation: &FeedMutation,
 ) -> Result<DataReply, Error> {
     match mutation {
@@ -66,11 +65,7 @@ pub(super) fn change<S: Store>(
     Ok(DataReply::Done)
 }
 
-fn append<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    id: FeedId,
-    payloads: &[Payload],
-) -> Result<(), Error> {
+fn append(context: &mut CommandContext<'_>, id: FeedId, payloads: &[Payload]) -> Result<(), Error> {
     limits::check_item_count(payloads.len())?;
     let lens = payloads.iter().map(|one| checked_len(id.stream, one));
     let len = lens.sum::<Result<usize, _>>()?;
@@ -105,7 +100,7 @@ fn checked_len(stream: Stream, payload: &Payload) -> Result<usize, Refusal> {
 }
 
 /// Advances the group's stamp, which wakes long polls, and returns it.
-fn next_stamp<S: Store>(context: &mut CommandContext<'_, S>) -> u64 {
+fn next_stamp(context: &mut CommandContext<'_>) -> u64 {
     let row = context.group_row();
     row.feed_stamp += 1;
     row.feed_stamp

@@ -17,10 +17,10 @@ use crate::error::Error;
 use crate::key;
 use crate::query::identity::identity_version;
 use crate::record::identity::{IdentityTotalsRow, RevisionRow};
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
-pub(super) fn commit<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn commit(
+    context: &mut CommandContext<'_>,
     transaction: &IdentityTransaction,
 ) -> Result<RootReply, Error> {
     let cluster = topology::cluster(context)?;
@@ -95,8 +95,8 @@ fn check_limits(transaction: &IdentityTransaction, value_len_max: usize) -> Resu
     )
 }
 
-fn check_conditions<S: Store>(
-    context: &CommandContext<'_, S>,
+fn check_conditions(
+    context: &CommandContext<'_>,
     transaction: &IdentityTransaction,
 ) -> Result<(), Error> {
     if let Some(epoch) = transaction.accounts_epoch
@@ -114,8 +114,8 @@ fn check_conditions<S: Store>(
 }
 
 /// Removes the rows of a record. Returns whether the record existed.
-fn remove<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn remove(
+    context: &mut CommandContext<'_>,
     totals: &mut IdentityTotalsRow,
     record: &RecordKey,
 ) -> Result<bool, StoreError> {
@@ -134,8 +134,8 @@ fn remove<S: Store>(
 }
 
 /// Adds a deletion to the changes, and drops the oldest deletion if the ring is full.
-fn list_deletion<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn list_deletion(
+    context: &mut CommandContext<'_>,
     totals: &mut IdentityTotalsRow,
     record: &RecordKey,
 ) -> Result<(), StoreError> {
@@ -152,8 +152,8 @@ fn list_deletion<S: Store>(
 }
 
 /// Stores a change under the next revision.
-fn append<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn append(
+    context: &mut CommandContext<'_>,
     totals: &mut IdentityTotalsRow,
     record: &RecordKey,
     value: Option<Bytes>,

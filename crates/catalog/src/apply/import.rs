@@ -22,14 +22,14 @@ use crate::record::bucket::{BucketRow, Scheduling};
 use crate::record::import::AdoptionRow;
 use crate::record::object::VersionRow;
 use crate::record::upload::UploadRow;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 use crate::{clock, key, record};
 
 /// Maximum number of adoptions that one command removes.
 const MAX_REMOVALS: usize = 1_000;
 
-pub(super) fn change<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn change(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     mutation: &ImportMutation,
 ) -> Result<DataReply, Error> {
@@ -88,8 +88,8 @@ pub(super) fn change<S: Store>(
 }
 
 /// Starts an import. The bucket must be empty, because the import removes whatever the source lacks.
-pub(super) fn begin<S: Store>(
-    context: &CommandContext<'_, S>,
+pub(super) fn begin(
+    context: &CommandContext<'_>,
     bucket: BucketId,
     row: &mut BucketRow,
 ) -> Result<(), Error> {
@@ -106,8 +106,8 @@ pub(super) fn begin<S: Store>(
 }
 
 /// Refuses a change of a key that belongs to the other side. Reads nothing outside an import.
-pub(super) fn check_writer<S: Store>(
-    context: &CommandContext<'_, S>,
+pub(super) fn check_writer(
+    context: &CommandContext<'_>,
     bucket: BucketId,
     row: &BucketRow,
     key: &ObjectKey,
@@ -125,8 +125,8 @@ pub(super) fn check_writer<S: Store>(
 }
 
 /// Whether an import has lost its consumer while the bucket holds nothing but copies.
-pub(super) fn is_cancelled<S: Store>(
-    context: &CommandContext<'_, S>,
+pub(super) fn is_cancelled(
+    context: &CommandContext<'_>,
     bucket: BucketId,
     row: &BucketRow,
 ) -> Result<bool, StoreError> {
@@ -144,7 +144,7 @@ pub(super) fn is_cancelled<S: Store>(
     Ok(consumers
         .iter()
         .all(|(id, _)| id.kind != ConsumerKind::Import)
-        && record::scan::<_, AdoptionRow>(context.rows(), &prefix, &prefix, 1)?.is_empty())
+        && record::scan::<AdoptionRow>(context.rows(), &prefix, &prefix, 1)?.is_empty())
 }
 
 /// Whether a new version of this origin is an imported null version.
@@ -153,20 +153,20 @@ pub(super) fn is_null(origin: &VersionOrigin) -> bool {
 }
 
 /// Removes some adoptions, and returns whether more may remain.
-pub(super) fn forget_adoptions<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn forget_adoptions(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
 ) -> Result<bool, StoreError> {
     let prefix = key::data::adoption_prefix(bucket, "");
-    let rows = record::scan::<_, AdoptionRow>(context.rows(), &prefix, &prefix, MAX_REMOVALS)?;
+    let rows = record::scan::<AdoptionRow>(context.rows(), &prefix, &prefix, MAX_REMOVALS)?;
     for (suffix, _) in &rows {
         context.delete(key::data::scanned_adoption(bucket, suffix));
     }
     Ok(rows.len() == MAX_REMOVALS)
 }
 
-fn is_adopted<S: Store>(
-    context: &CommandContext<'_, S>,
+fn is_adopted(
+    context: &CommandContext<'_>,
     bucket: BucketId,
     row: &BucketRow,
     key: &ObjectKey,
@@ -177,8 +177,8 @@ fn is_adopted<S: Store>(
             .is_some())
 }
 
-fn prove<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn prove(
+    context: &mut CommandContext<'_>,
     upload: &UploadKey,
     proof: Proof,
     kind: Option<ChecksumKind>,
@@ -199,8 +199,8 @@ fn prove<S: Store>(
     Ok(())
 }
 
-fn mirror<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn mirror(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     row: &BucketRow,
     key: &ObjectKey,

@@ -34,7 +34,7 @@ use crate::record::import::ForeignIdRow;
 use crate::record::object::{
     CurrentObjectRow, DeleteMarkerRow, ObjectKeyRow, ObjectRow, VersionRow,
 };
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::StoreError;
 
 /// Versions of one object key, as read by a command.
 ///
@@ -51,8 +51,8 @@ pub(super) struct KeyVersions<'a> {
 
 impl<'a> KeyVersions<'a> {
     /// Reads the key's rows. `versioning` is the setting of the bucket.
-    pub(super) fn read<S: Store>(
-        context: &CommandContext<'_, S>,
+    pub(super) fn read(
+        context: &CommandContext<'_>,
         recorder: Recorder,
         versioning: Option<Versioning>,
         key: &'a ObjectKey,
@@ -94,9 +94,9 @@ impl<'a> KeyVersions<'a> {
     }
 
     /// Checks that a new version can have the id that was announced for it, if any.
-    pub(super) fn check_announced_id<S: Store>(
+    pub(super) fn check_announced_id(
         &self,
-        context: &CommandContext<'_, S>,
+        context: &CommandContext<'_>,
         announced_id: Option<ForeignId>,
     ) -> Result<(), Error> {
         let Some(id) = announced_id else {
@@ -121,9 +121,9 @@ impl<'a> KeyVersions<'a> {
     /// deletion that names no version only adds a delete marker.
     ///
     /// Cost: at most two point reads; none if there is neither a condition nor an object lock to check.
-    pub(super) fn check_deletion<S: Store>(
+    pub(super) fn check_deletion(
         &self,
-        context: &CommandContext<'_, S>,
+        context: &CommandContext<'_>,
         target: &DeleteTarget,
         has_object_lock: bool,
     ) -> Result<Option<Deleted>, StoreError> {
@@ -176,9 +176,9 @@ impl<'a> KeyVersions<'a> {
     }
 
     /// Adds an object, as [`Self::add`] does. The caller records the references to blobs or parts.
-    pub(super) fn add_object<S: Store>(
+    pub(super) fn add_object(
         self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         object: ObjectRow,
     ) -> Result<Committed, StoreError> {
         let mut version = VersionRow::Object(object);
@@ -193,9 +193,9 @@ impl<'a> KeyVersions<'a> {
     ///
     /// `index` is the position of the deletion in the command's list. It ensures that each new marker
     /// gets different random bits in its version id.
-    pub(super) fn add_delete_marker<S: Store>(
+    pub(super) fn add_delete_marker(
         self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         index: u32,
         owner: Option<CanonicalId>,
     ) -> Result<Deleted, StoreError> {
@@ -214,9 +214,9 @@ impl<'a> KeyVersions<'a> {
     }
 
     /// Removes the key's only version, the null version, in a bucket that never had versioning.
-    pub(super) fn remove_unversioned<S: Store>(
+    pub(super) fn remove_unversioned(
         self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
     ) -> Result<Deleted, StoreError> {
         let is_only = |row: &ObjectKeyRow| row.null == Some(row.newest);
         if self.row.as_ref().is_some_and(|row| !is_only(row)) {
@@ -241,9 +241,9 @@ impl<'a> KeyVersions<'a> {
     /// place.
     ///
     /// Cost: one seek if the newest version is removed.
-    pub(super) fn remove_version<S: Store>(
+    pub(super) fn remove_version(
         self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         version: NamedVersion,
     ) -> Result<Deleted, StoreError> {
         let order = self.find_order(context, version)?;
@@ -274,9 +274,9 @@ impl<'a> KeyVersions<'a> {
 
     /// Adds a version, updates the counters and returns the version's order. A replica takes the order of its id,
     /// which must be free. Any other version becomes the newest one, and a null version replaces the previous one.
-    pub(super) fn add<S: Store>(
+    pub(super) fn add(
         self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         version: &mut VersionRow,
     ) -> Result<Order, StoreError> {
         let bucket = self.bucket;
@@ -331,9 +331,9 @@ impl<'a> KeyVersions<'a> {
     }
 
     /// Like [`delete_version`], with an entry in the change feed.
-    fn delete_and_record<S: Store>(
+    fn delete_and_record(
         &self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         counters: &mut Counters,
         order: Order,
     ) -> Result<VersionRow, StoreError> {
@@ -345,9 +345,9 @@ impl<'a> KeyVersions<'a> {
 
     /// Writes `row` and makes `version` the newest one. An object becomes the key's current object and is
     /// added to the counters; a delete marker leaves the key without a current object.
-    fn set_newest<S: Store>(
+    fn set_newest(
         &self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         counters: &mut Counters,
         row: &ObjectKeyRow,
         version: &VersionRow,
@@ -366,9 +366,9 @@ impl<'a> KeyVersions<'a> {
     }
 
     /// Returns the order of a version, or `None` if the key has no such version.
-    fn find_order<S: Store>(
+    fn find_order(
         &self,
-        context: &CommandContext<'_, S>,
+        context: &CommandContext<'_>,
         version: NamedVersion,
     ) -> Result<Option<Order>, StoreError> {
         match version {
@@ -381,9 +381,9 @@ impl<'a> KeyVersions<'a> {
     }
 
     /// Returns the newest version that is older than the one at `order`.
-    pub(super) fn next_older<S: Store>(
+    pub(super) fn next_older(
         &self,
-        context: &CommandContext<'_, S>,
+        context: &CommandContext<'_>,
         order: Order,
     ) -> Result<Option<(Order, VersionRow)>, StoreError> {
         let versions = key::data::versions_of(self.bucket, self.key.as_str());
@@ -407,8 +407,8 @@ impl<'a> KeyVersions<'a> {
 /// commands therefore never gets an older version as the current object.
 ///
 /// Cost: one seek, and one point read per version.
-pub(super) fn purge<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn purge(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     bucket_row: &BucketRow,
     limit: usize,
@@ -438,8 +438,8 @@ pub(super) fn purge<S: Store>(
 
 /// Returns the next `limit` versions that `purge` removes. Each entry has the version's key, the version's
 /// order, and the order of that key's newest version.
-fn versions_to_purge<S: Store>(
-    context: &CommandContext<'_, S>,
+fn versions_to_purge(
+    context: &CommandContext<'_>,
     bucket: BucketId,
     limit: usize,
 ) -> Result<Vec<(ObjectKey, Order, Order)>, StoreError> {
@@ -496,7 +496,7 @@ pub(super) fn committed_object(order: Order, version: &ObjectRow) -> Committed {
 ///
 /// Each version that a command creates has a different `index`. A client that received one of the ids
 /// therefore cannot derive the others.
-pub(super) fn version_random<S: Store>(context: &CommandContext<'_, S>, index: u32) -> u64 {
+pub(super) fn version_random(context: &CommandContext<'_>, index: u32) -> u64 {
     if index == 0 {
         return u64::try_from(context.random() >> 64).expect("only 64 bits remain after the shift");
     }
@@ -527,8 +527,8 @@ fn subtract_current(
 
 /// Deletes a version, frees its blobs or parts and its remote copy, and returns the deleted row. Updates the
 /// counters that cover all versions; the caller must update the counters of current objects.
-fn delete_version<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn delete_version(
+    context: &mut CommandContext<'_>,
     counters: &mut Counters,
     bucket: BucketId,
     key: &ObjectKey,

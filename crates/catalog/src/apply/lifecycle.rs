@@ -13,10 +13,9 @@ use cairn_types::namespace::{DataReply, Refusal};
 use self::archive::StoredObject;
 use super::context::CommandContext;
 use crate::error::Error;
-use crate::store::Store;
 
-pub(super) fn change<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn change(
+    context: &mut CommandContext<'_>,
     mutation: &LifecycleMutation,
 ) -> Result<DataReply, Error> {
     match mutation {

@@ -17,12 +17,11 @@ use super::{data_groups, limits};
 use crate::error::Error;
 use crate::record::cluster::ClusterRow;
 use crate::record::maintenance::WorkRow;
-use crate::store::Store;
 use crate::{key, record};
 
 /// Executes a mutation, and advances the topology epoch if the topology has changed.
-pub(super) fn change<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn change(
+    context: &mut CommandContext<'_>,
     mutation: &MaintenanceMutation,
 ) -> Result<RootReply, Error> {
     let mut cluster = cluster(context)?;
@@ -33,8 +32,8 @@ pub(super) fn change<S: Store>(
 }
 
 /// Executes a mutation. Returns whether the topology has changed.
-fn execute<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn execute(
+    context: &mut CommandContext<'_>,
     mutation: &MaintenanceMutation,
     cluster: &mut ClusterRow,
 ) -> Result<bool, Error> {
@@ -110,8 +109,8 @@ fn execute<S: Store>(
     })
 }
 
-fn execute_batch<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn execute_batch(
+    context: &mut CommandContext<'_>,
     mutations: &[MaintenanceMutation],
     cluster: &mut ClusterRow,
 ) -> Result<bool, Error> {
@@ -131,10 +130,7 @@ fn execute_batch<S: Store>(
 }
 
 /// Changes one control. Returns whether it had another value.
-fn set_control<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    control: Control,
-) -> Result<bool, Error> {
+fn set_control(context: &mut CommandContext<'_>, control: Control) -> Result<bool, Error> {
     let before = context.get(&key::root::controls())?.unwrap_or_default();
     let mut controls = before;
     match control {
@@ -163,8 +159,8 @@ fn set_control<S: Store>(
 }
 
 /// Refuses the command unless a work record has this value. A missing record counts as empty.
-fn require_work_record<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn require_work_record(
+    context: &mut CommandContext<'_>,
     name: &str,
     expected: &Bytes,
 ) -> Result<(), Error> {
@@ -178,8 +174,8 @@ fn require_work_record<S: Store>(
 /// Stores a work record, or deletes it if `value` is empty.
 ///
 /// Cost: storing reads all work records, to check the limits.
-fn put_work_record<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn put_work_record(
+    context: &mut CommandContext<'_>,
     name: &str,
     value: &Bytes,
 ) -> Result<(), Error> {

@@ -11,14 +11,14 @@ use crate::error::Error;
 use crate::key;
 use crate::record;
 use crate::record::cluster::MetaNodeRow;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
 /// Maximum number of metadata nodes of a cluster, including learners.
 const MAX_META_NODES: usize = 256;
 
 /// Registers the first metadata nodes of a new cluster, all as voters.
-pub(super) fn register_initial<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn register_initial(
+    context: &mut CommandContext<'_>,
     members: &[MetaNode],
 ) -> Result<(), Error> {
     if members.len() > MAX_META_NODES {
@@ -45,8 +45,8 @@ pub(super) fn register_initial<S: Store>(
 /// Adds a node as a learner, or updates the node. If another node has the same name, the new node replaces
 /// it: the old id is retired, and the new node is a voter if the old one was. The topology epoch is
 /// incremented only if a row changed.
-pub(super) fn register<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn register(
+    context: &mut CommandContext<'_>,
     node: &MetaNode,
 ) -> Result<RootReply, Error> {
     let mut cluster = cluster(context)?;
@@ -87,8 +87,8 @@ pub(super) fn register<S: Store>(
 }
 
 /// Makes a node a voter or a learner.
-pub(super) fn set_voter<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn set_voter(
+    context: &mut CommandContext<'_>,
     node: NodeId,
     is_voter: bool,
 ) -> Result<RootReply, Error> {
@@ -108,10 +108,7 @@ pub(super) fn set_voter<S: Store>(
 }
 
 /// Removes a node and retires its id: Raft node ids are never reused.
-pub(super) fn retire<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    node: NodeId,
-) -> Result<RootReply, Error> {
+pub(super) fn retire(context: &mut CommandContext<'_>, node: NodeId) -> Result<RootReply, Error> {
     let mut cluster = cluster(context)?;
     if is_retired(context, node)? {
         return Ok(RootReply::Done);
@@ -126,10 +123,7 @@ pub(super) fn retire<S: Store>(
 }
 
 /// Refuses to remove or demote `node` if it is the last voter, because every Raft group needs at least one.
-fn check_other_voters<S: Store>(
-    context: &CommandContext<'_, S>,
-    node: &MetaNode,
-) -> Result<(), Error> {
+fn check_other_voters(context: &CommandContext<'_>, node: &MetaNode) -> Result<(), Error> {
     let voters = all_nodes(context)?;
     let mut others = voters.iter().filter(|other| other.id != node.id);
     if node.is_voter && !others.any(|other| other.is_voter) {
@@ -138,22 +132,22 @@ fn check_other_voters<S: Store>(
     Ok(())
 }
 
-fn is_retired<S: Store>(context: &CommandContext<'_, S>, node: NodeId) -> Result<bool, StoreError> {
+fn is_retired(context: &CommandContext<'_>, node: NodeId) -> Result<bool, StoreError> {
     context.has_index_row(&key::root::retired_meta_node(node))
 }
 
-fn all_nodes<S: Store>(context: &CommandContext<'_, S>) -> Result<Vec<MetaNode>, StoreError> {
+fn all_nodes(context: &CommandContext<'_>) -> Result<Vec<MetaNode>, StoreError> {
     let prefix = key::root::meta_nodes();
     let rows: Vec<(_, MetaNodeRow)> = record::scan(context.rows(), &prefix, &prefix, usize::MAX)?;
     Ok(rows.into_iter().map(|(_, row)| row.0).collect())
 }
 
-fn put<S: Store>(context: &mut CommandContext<'_, S>, node: MetaNode) {
+fn put(context: &mut CommandContext<'_>, node: MetaNode) {
     context.put(key::root::meta_node(node.id), &MetaNodeRow(node));
 }
 
 /// Deletes the row of a node and records that its id is retired.
-fn remove<S: Store>(context: &mut CommandContext<'_, S>, node: NodeId) {
+fn remove(context: &mut CommandContext<'_>, node: NodeId) {
     context.delete(key::root::meta_node(node));
     context.put_index_row(key::root::retired_meta_node(node));
 }

@@ -17,11 +17,10 @@ use super::{blob, import, limits, object_settings};
 use crate::error::Error;
 use crate::record::blob::BlobReferrer;
 use crate::record::object::ObjectRow;
-use crate::store::Store;
 
 /// Commits an object as the newest version of its key, or a replica at the place of its id.
-pub(super) fn put<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn put(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     key: &ObjectKey,
     object: &NewObject,
@@ -76,8 +75,8 @@ pub(super) fn put<S: Store>(
 ///
 /// Removing a delete marker can make an older version the current object again. The whole request is refused
 /// if it raises the number of objects above the bucket's quota in this way.
-pub(super) fn delete<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn delete(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     targets: &[DeleteTarget],
     cause: Cause,

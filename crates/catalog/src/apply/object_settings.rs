@@ -21,14 +21,13 @@ use crate::key;
 use crate::query::object;
 use crate::record::bucket::BucketRow;
 use crate::record::object::{ObjectRow, VersionRow};
-use crate::store::Store;
 
 /// Changes one setting of a version.
 ///
 /// # Panics
 /// If the mutation does not change the settings of a version.
-pub(super) fn change<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn change(
+    context: &mut CommandContext<'_>,
     mutation: &DataMutation,
 ) -> Result<DataReply, Error> {
     match mutation {
@@ -46,8 +45,8 @@ pub(super) fn change<S: Store>(
     }
 }
 
-fn set_tags<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn set_tags(
+    context: &mut CommandContext<'_>,
     target: &VersionTarget,
     tags: &Tags,
 ) -> Result<DataReply, Error> {
@@ -58,8 +57,8 @@ fn set_tags<S: Store>(
     })
 }
 
-fn set_acl<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn set_acl(
+    context: &mut CommandContext<'_>,
     target: &VersionTarget,
     acl: Option<&Acl>,
 ) -> Result<DataReply, Error> {
@@ -69,8 +68,8 @@ fn set_acl<S: Store>(
     })
 }
 
-fn set_retention<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn set_retention(
+    context: &mut CommandContext<'_>,
     target: &VersionTarget,
     retention: Option<Retention>,
     bypass_governance: bool,
@@ -82,8 +81,8 @@ fn set_retention<S: Store>(
     })
 }
 
-fn set_legal_hold<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn set_legal_hold(
+    context: &mut CommandContext<'_>,
     target: &VersionTarget,
     legal_hold: LegalHold,
 ) -> Result<DataReply, Error> {
@@ -153,10 +152,7 @@ pub(super) fn check_initial_lock(
 
 /// Refuses the change if the bucket does not have object lock enabled. Called before the version is looked
 /// up, so that the client gets this refusal even if the version does not exist.
-fn require_object_lock<S: Store>(
-    context: &CommandContext<'_, S>,
-    target: &VersionTarget,
-) -> Result<(), Error> {
+fn require_object_lock(context: &CommandContext<'_>, target: &VersionTarget) -> Result<(), Error> {
     match context.writable_bucket(target.bucket)?.lock {
         Some(_) => Ok(()),
         None => Err(Refusal::NoObjectLock.into()),
@@ -164,8 +160,8 @@ fn require_object_lock<S: Store>(
 }
 
 /// Applies `edit` to a version, records the change and writes the version's row. Delete markers are refused.
-fn edit<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn edit(
+    context: &mut CommandContext<'_>,
     target: &VersionTarget,
     kind: ChangeKind,
     edit: impl FnOnce(&mut ObjectRow) -> Result<(), Refusal>,

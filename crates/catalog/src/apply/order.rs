@@ -19,16 +19,11 @@ use cairn_types::namespace::{DATED_ORDER_VERSION, FEED_VERSION};
 use super::context::CommandContext;
 use super::replication::replica;
 use crate::record::bucket::RangeRow;
-use crate::store::Store;
 
 const TAG_BITS: u32 = 14;
 
 /// Advances the range, and returns an order above `newest`, which is the highest one of the key.
-pub(super) fn next<S: Store>(
-    context: &CommandContext<'_, S>,
-    range: &mut RangeRow,
-    newest: Order,
-) -> Order {
+pub(super) fn next(context: &CommandContext<'_>, range: &mut RangeRow, newest: Order) -> Order {
     if range.order_tag.is_none() && context.apply_version() >= FEED_VERSION {
         let tag = u16::try_from(context.random() % (1 << TAG_BITS));
         range.order_tag = Some(tag.expect("a tag has 14 bits"));

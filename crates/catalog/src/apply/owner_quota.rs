@@ -14,12 +14,12 @@ use super::{limits, topology};
 use crate::error::Error;
 use crate::query::quota;
 use crate::record::quota::QuotasRow;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 use crate::{key, record};
 
 /// Replaces the ledger with the previous revision.
-pub(super) fn put_ledger<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn put_ledger(
+    context: &mut CommandContext<'_>,
     ledger: &QuotaLedger,
 ) -> Result<RootReply, Error> {
     let cluster = topology::cluster(context)?;
@@ -43,8 +43,8 @@ pub(super) fn put_ledger<S: Store>(
 }
 
 /// Removes the quota of an account that is deleted, so that no later account with its id inherits it.
-pub(super) fn clear<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn clear(
+    context: &mut CommandContext<'_>,
     owner: &CanonicalId,
 ) -> Result<(), StoreError> {
     let mut ledger = quota::ledger(context.rows(), owner)?;
@@ -58,8 +58,8 @@ pub(super) fn clear<S: Store>(
 }
 
 /// Changes the allowance of a share, and assigns buckets to the share. `charge` then adds their usage.
-pub(super) fn set_allowance<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn set_allowance(
+    context: &mut CommandContext<'_>,
     change: &AllowanceChange,
 ) -> Result<DataReply, Error> {
     limits::check_item_count(change.buckets.len().max(1))?;
@@ -84,7 +84,7 @@ pub(super) fn set_allowance<S: Store>(
 
 /// Adds the net effect of a mutation on the counters of buckets to the shares of their owners. Refuses the
 /// mutation if it has raised an amount above its allowance. Reads nothing for a bucket without a share.
-pub(super) fn charge<S: Store>(context: &mut CommandContext<'_, S>) -> Result<(), Error> {
+pub(super) fn charge(context: &mut CommandContext<'_>) -> Result<(), Error> {
     for (bucket, (owner, after)) in context.take_charges() {
         let stored = record::get(context.stored(), &key::data::range(bucket, ""))?;
         // `None` for a bucket that has just joined the share. Its contents exist already, whatever the limit.
@@ -103,7 +103,7 @@ pub(super) fn charge<S: Store>(context: &mut CommandContext<'_, S>) -> Result<()
     Ok(())
 }
 
-fn raise_epoch<S: Store>(context: &mut CommandContext<'_, S>) -> Result<(), StoreError> {
+fn raise_epoch(context: &mut CommandContext<'_>) -> Result<(), StoreError> {
     let QuotasRow(epoch) = context.get(&key::quota::quotas())?.unwrap_or_default();
     let raised = QuotasRow(Epoch::new(epoch.get().saturating_add(1)));
     context.put(key::quota::quotas(), &raised);

@@ -7,7 +7,7 @@ use cairn_types::settings::Quota;
 
 use super::context::CommandContext;
 use crate::error::Error;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
 /// Quota of a bucket, together with the bucket's counters from before a mutation.
 ///
@@ -24,8 +24,8 @@ pub(super) struct QuotaCheck {
 
 impl QuotaCheck {
     /// Records the bucket's counters before a mutation. Reads nothing if the quota has no limits.
-    pub(super) fn begin<S: Store>(
-        context: &CommandContext<'_, S>,
+    pub(super) fn begin(
+        context: &CommandContext<'_>,
         bucket: BucketId,
         quota: Quota,
     ) -> Result<Self, StoreError> {
@@ -38,7 +38,7 @@ impl QuotaCheck {
     }
 
     /// Refuses the mutation if it has raised a count, and that count now exceeds its limit.
-    pub(super) fn finish<S: Store>(self, context: &CommandContext<'_, S>) -> Result<(), Error> {
+    pub(super) fn finish(self, context: &CommandContext<'_>) -> Result<(), Error> {
         let Some(before) = self.before else {
             return Ok(());
         };

@@ -15,7 +15,7 @@ use crate::{key, record};
 ///
 /// # Errors
 /// A row cannot be read.
-pub fn read_ahead<S: Store>(store: &S, command: &Command) -> Result<(), StoreError> {
+pub fn read_ahead(store: &dyn Store, command: &Command) -> Result<(), StoreError> {
     store.get(key::request(command.request.request).as_bytes())?;
     match &command.request.mutation {
         Mutation::Data(DataMutation::PutObject {
@@ -44,7 +44,7 @@ pub fn read_ahead<S: Store>(store: &S, command: &Command) -> Result<(), StoreErr
 }
 
 /// Reads the rows of a key, and the null version that a write or a deletion may replace.
-fn read_key<S: Store>(store: &S, bucket: BucketId, key: &ObjectKey) -> Result<(), StoreError> {
+fn read_key(store: &dyn Store, bucket: BucketId, key: &ObjectKey) -> Result<(), StoreError> {
     store.get(key::data::current_object(bucket, key.as_str()).as_bytes())?;
     let row = record::get(store, &key::data::object_key(bucket, key))?;
     if let Some(null) = row.and_then(|row| row.null) {
@@ -53,7 +53,7 @@ fn read_key<S: Store>(store: &S, bucket: BucketId, key: &ObjectKey) -> Result<()
     Ok(())
 }
 
-fn read_blobs<S: Store>(store: &S, content: &Content) -> Result<(), StoreError> {
+fn read_blobs(store: &dyn Store, content: &Content) -> Result<(), StoreError> {
     for extent in extents(content) {
         store.get(key::data::blob(extent.blob).as_bytes())?;
     }

@@ -15,12 +15,12 @@ use crate::key;
 use crate::record::blob::{BlobReferrer, BlobRow};
 use crate::record::object::VersionRow;
 use crate::record::upload::UploadRow;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
 /// Removes blobs from the table of degraded blobs. The extents keep the list of shards that were missing at
 /// the commit, so that no version has to be rewritten.
-pub(super) fn mark_repaired<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn mark_repaired(
+    context: &mut CommandContext<'_>,
     blobs: &[BlobId],
 ) -> Result<DataReply, Error> {
     limits::check_item_count(blobs.len())?;
@@ -32,8 +32,8 @@ pub(super) fn mark_repaired<S: Store>(
 
 /// Replaces a blob by `new` in the selected versions or parts, and frees the blob if no others refer to it. Without
 /// a selection, the blob must not be shared. Lengths stay the same, so no counter changes.
-pub(super) fn replace<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn replace(
+    context: &mut CommandContext<'_>,
     old: BlobId,
     new: &[Extent],
     sharers: Option<Sharers>,
@@ -70,8 +70,8 @@ pub(super) fn replace<S: Store>(
 }
 
 /// Puts `new` into the row of one version or part, and removes its reference to `old`.
-fn rewrite<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn rewrite(
+    context: &mut CommandContext<'_>,
     referrer: &BlobReferrer,
     old: BlobId,
     new: &[Extent],
@@ -102,8 +102,8 @@ fn rewrite<S: Store>(
     Ok(blob::free_replaced(context, referrer, &replaced)?)
 }
 
-fn referrers_of<S: Store>(
-    context: &CommandContext<'_, S>,
+fn referrers_of(
+    context: &CommandContext<'_>,
     blob: BlobId,
 ) -> Result<Vec<BlobReferrer>, StoreError> {
     Ok(match context.get(&key::data::blob(blob))? {
@@ -113,8 +113,8 @@ fn referrers_of<S: Store>(
 }
 
 /// Whether a referrer is among `sharers`. A part that awaits its cleanup counts as `STANDARD`, as in a `BlobEntry`.
-fn is_selected<S: Store>(
-    context: &CommandContext<'_, S>,
+fn is_selected(
+    context: &CommandContext<'_>,
     referrer: &BlobReferrer,
     sharers: Sharers,
 ) -> Result<bool, StoreError> {

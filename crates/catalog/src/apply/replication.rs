@@ -20,10 +20,9 @@ use super::feed::changes::{Cause, Recorder};
 use super::{import, limits, object};
 use crate::error::Error;
 use crate::key;
-use crate::store::Store;
 
-pub(super) fn change<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn change(
+    context: &mut CommandContext<'_>,
     mutation: &ReplicationMutation,
 ) -> Result<DataReply, Error> {
     match mutation {
@@ -62,8 +61,8 @@ pub(super) fn change<S: Store>(
     }
 }
 
-fn receive<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn receive(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     key: &ObjectKey,
     version: VersionId,
@@ -118,8 +117,8 @@ fn receive<S: Store>(
 
 /// Stores the state of a copy, and returns whether the version exists. Only the first failure of a change gets an
 /// entry in the feed.
-fn record_copy<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn record_copy(
+    context: &mut CommandContext<'_>,
     recorder: Recorder,
     copy: &RecordedCopy,
 ) -> Result<bool, Error> {

@@ -9,7 +9,7 @@ use super::context::CommandContext;
 use crate::error::Error;
 use crate::key;
 use crate::record::group::{GroupRow, RequestRow};
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 
 /// Maximum difference between the creation time of a request id and the group's clock, in milliseconds.
 /// Requests beyond this limit are refused. The results of all others are remembered for retries.
@@ -35,8 +35,8 @@ pub(super) fn check_time(clock: Timestamp, id_created_at: Timestamp) -> Result<(
 ///
 /// Expired rows are ignored even if they still exist, so that no reply depends on the progress of the
 /// cleanup.
-pub(super) fn find_reply<S: Store>(
-    context: &CommandContext<'_, S>,
+pub(super) fn find_reply(
+    context: &CommandContext<'_>,
     id: RequestId,
 ) -> Result<Option<Result<Reply, Refusal>>, StoreError> {
     let clock = context.clock();
@@ -50,8 +50,8 @@ pub(super) fn find_reply<S: Store>(
 ///
 /// The explanatory text of a refusal is not stored: it may differ between releases, and replicas of different
 /// releases must write the same rows.
-pub(super) fn remember<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn remember(
+    context: &mut CommandContext<'_>,
     id: RequestId,
     id_created_at: Timestamp,
     result: &Result<Reply, Refusal>,
@@ -70,8 +70,8 @@ pub(super) fn remember<S: Store>(
 }
 
 /// Returns the reply to an earlier request with a client's token. Refuses if that request had other parameters.
-pub(super) fn find_token<S: Store>(
-    context: &CommandContext<'_, S>,
+pub(super) fn find_token(
+    context: &CommandContext<'_>,
     token: RenameToken,
 ) -> Result<Option<DataReply>, Error> {
     if find_reply(context, RequestId::new(token.id))?.is_none() {
@@ -84,8 +84,8 @@ pub(super) fn find_token<S: Store>(
 }
 
 /// Remembers a reply under both hashes of a token, as if they were request ids.
-pub(super) fn remember_token<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn remember_token(
+    context: &mut CommandContext<'_>,
     token: RenameToken,
     reply: &DataReply,
 ) -> Result<(), StoreError> {
@@ -102,8 +102,8 @@ pub(super) fn remember_token<S: Store>(
 }
 
 /// Whether [`expire`] would delete the stored result of any request at `now`.
-pub(super) fn has_expired<S: Store>(
-    store: &S,
+pub(super) fn has_expired(
+    store: &dyn Store,
     row: &GroupRow,
     now: Timestamp,
 ) -> Result<bool, StoreError> {
@@ -116,10 +116,7 @@ pub(super) fn has_expired<S: Store>(
 
 /// Deletes the stored results of at most `limit` expired requests. This is safe, because a retry would be
 /// refused as too old.
-pub(super) fn expire<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    limit: usize,
-) -> Result<(), StoreError> {
+pub(super) fn expire(context: &mut CommandContext<'_>, limit: usize) -> Result<(), StoreError> {
     let clock = context.clock();
     if clock < context.group_row().next_request_expiry {
         return Ok(());
@@ -155,8 +152,8 @@ struct ExpiredRequests {
 
 /// Finds expired requests with one seek. The search starts where the previous one ended, so it does not have
 /// to step over rows that are already deleted.
-fn find_expired<S: Store>(
-    store: &S,
+fn find_expired(
+    store: &dyn Store,
     from: Timestamp,
     clock: Timestamp,
     limit: usize,

@@ -27,10 +27,10 @@ use crate::record::blob::BlobReferrer;
 use crate::record::bucket::BucketRow;
 use crate::record::object::{ObjectRow, VersionRow};
 use crate::record::upload::UploadRow;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
-pub(super) fn change<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn change(
+    context: &mut CommandContext<'_>,
     mutation: &SharingMutation,
 ) -> Result<DataReply, Error> {
     match mutation {
@@ -58,8 +58,8 @@ pub(super) fn change<S: Store>(
     }
 }
 
-fn copy_object<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn copy_object(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     copy: &SharedCopy,
 ) -> Result<Committed, Error> {
@@ -94,8 +94,8 @@ fn copy_object<S: Store>(
 }
 
 /// Copies by reference and deletes the source. That raises no counter, so the quota needs no check.
-fn rename_object<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn rename_object(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     rename: &Rename,
 ) -> Result<Committed, Error> {
@@ -153,8 +153,8 @@ struct Link<'a> {
 }
 
 impl<'a> Link<'a> {
-    fn new<S: Store>(
-        context: &CommandContext<'_, S>,
+    fn new(
+        context: &CommandContext<'_>,
         bucket: BucketId,
         row: &'a BucketRow,
         from: &'a ObjectKey,
@@ -174,9 +174,9 @@ impl<'a> Link<'a> {
 
     /// Adds `object`, which has the content of the source and no replication state, under a new id. `limit` is the
     /// maximum number of referrers of a blob.
-    fn add<S: Store>(
+    fn add(
         self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         mut object: ObjectRow,
         limit: usize,
     ) -> Result<Committed, Error> {
@@ -215,8 +215,8 @@ impl<'a> Link<'a> {
     }
 }
 
-fn find<S: Store>(
-    context: &CommandContext<'_, S>,
+fn find(
+    context: &CommandContext<'_>,
     bucket: BucketId,
     key: &ObjectKey,
     id: VersionId,

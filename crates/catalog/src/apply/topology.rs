@@ -16,7 +16,6 @@ use crate::error::Error;
 use crate::key;
 use crate::record;
 use crate::record::cluster::{ClusterRow, DiskRow, NodeRow, PlacementGroupRow, PoolRow};
-use crate::store::Store;
 
 pub(super) const MAX_DISKS_PER_NODE: usize = 1_024;
 
@@ -31,14 +30,14 @@ const MAX_TEXT_LEN: usize = 255;
 const MAX_CELL_LEN: u32 = 64 << 20;
 
 /// Returns the cluster's row. Refused if `Genesis` has not created the cluster yet.
-pub(super) fn cluster<S: Store>(context: &CommandContext<'_, S>) -> Result<ClusterRow, Error> {
+pub(super) fn cluster(context: &CommandContext<'_>) -> Result<ClusterRow, Error> {
     let row = context.get(&key::root::cluster())?;
     Ok(row.ok_or_else(|| conflict("the cluster does not exist yet"))?)
 }
 
 /// Creates the cluster and its first metadata nodes. Creating the same cluster again has no effect.
-pub(super) fn genesis<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn genesis(
+    context: &mut CommandContext<'_>,
     info: ClusterInfo,
     members: &[MetaNode],
 ) -> Result<RootReply, Error> {
@@ -76,8 +75,8 @@ pub(super) fn genesis<S: Store>(
 
 /// Adds or updates a storage node and its disks. Disks that are not listed are kept. The topology epoch is
 /// incremented only if a row changed.
-pub(super) fn register<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn register(
+    context: &mut CommandContext<'_>,
     node: &StorageNode,
     disks: &[Disk],
 ) -> Result<RootReply, Error> {
@@ -167,10 +166,7 @@ pub(super) fn check_node(name: &str, address: &str, admin: &str) -> Result<(), R
 /// Removes a storage node and its disks, unless a placement group uses one of the disks.
 ///
 /// Cost: one pass over all disks, placement groups and moves.
-pub(super) fn retire<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    node: NodeId,
-) -> Result<RootReply, Error> {
+pub(super) fn retire(context: &mut CommandContext<'_>, node: NodeId) -> Result<RootReply, Error> {
     let mut cluster = cluster(context)?;
     let row_key = key::root::node(node);
     if context.get(&row_key)?.is_none() {
@@ -195,8 +191,8 @@ pub(super) fn retire<S: Store>(
 }
 
 /// Creates a pool. Creating the same pool again has no effect.
-pub(super) fn create_pool<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn create_pool(
+    context: &mut CommandContext<'_>,
     pool: Pool,
 ) -> Result<RootReply, Error> {
     let mut cluster = cluster(context)?;
@@ -238,8 +234,8 @@ pub(super) fn create_pool<S: Store>(
 }
 
 /// Selects the pool in which new blobs are stored.
-pub(super) fn set_write_pool<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn set_write_pool(
+    context: &mut CommandContext<'_>,
     pool: PoolId,
 ) -> Result<RootReply, Error> {
     let mut cluster = cluster(context)?;
@@ -262,8 +258,8 @@ pub(super) fn set_write_pool<S: Store>(
 /// Sets or removes the target of a storage class.
 ///
 /// Cost: one pass over all placement groups if the target is a pool.
-pub(super) fn map_storage_class<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn map_storage_class(
+    context: &mut CommandContext<'_>,
     class: StorageClass,
     target: Option<&ClassTarget>,
 ) -> Result<RootReply, Error> {
@@ -286,7 +282,7 @@ pub(super) fn map_storage_class<S: Store>(
 }
 
 /// Checks that a pool can receive the blobs of a storage class.
-fn check_class_pool<S: Store>(context: &CommandContext<'_, S>, pool: PoolId) -> Result<(), Error> {
+fn check_class_pool(context: &CommandContext<'_>, pool: PoolId) -> Result<(), Error> {
     let row = context.get(&key::root::pool(pool))?;
     let row = row.ok_or_else(|| conflict("the pool does not exist"))?;
     if row.0.disk_class.is_none() {
@@ -302,8 +298,8 @@ fn check_class_pool<S: Store>(context: &CommandContext<'_, S>, pool: PoolId) -> 
 
 /// Creates placement groups. `topology_epoch` is the epoch of the topology from which the caller chose the
 /// disks; the request is refused if the topology has changed since.
-pub(super) fn create_placement_groups<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn create_placement_groups(
+    context: &mut CommandContext<'_>,
     pool: PoolId,
     topology_epoch: Epoch,
     members: &[Vec<DiskId>],
@@ -345,8 +341,8 @@ pub(super) fn create_placement_groups<S: Store>(
     Ok(RootReply::PlacementGroups(ids))
 }
 
-fn check_members<S: Store>(
-    context: &CommandContext<'_, S>,
+fn check_members(
+    context: &CommandContext<'_>,
     profile: Profile,
     members: &[DiskId],
 ) -> Result<(), Error> {
@@ -367,8 +363,8 @@ fn check_members<S: Store>(
 }
 
 /// Permits proposers to use the next apply version.
-pub(super) fn activate_apply_version<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn activate_apply_version(
+    context: &mut CommandContext<'_>,
     version: u32,
 ) -> Result<RootReply, Error> {
     let mut cluster = cluster(context)?;
@@ -387,17 +383,14 @@ pub(super) fn activate_apply_version<S: Store>(
 }
 
 /// Increments the topology epoch and writes the cluster's row.
-pub(super) fn advance_epoch<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    cluster: &mut ClusterRow,
-) {
+pub(super) fn advance_epoch(context: &mut CommandContext<'_>, cluster: &mut ClusterRow) {
     cluster.topology_epoch = Epoch::new(cluster.topology_epoch.get() + 1);
     context.put(key::root::cluster(), cluster);
 }
 
 /// Records the parts of the topology that the command has written, if it has advanced the epoch. An epoch that
 /// begins in any other way, as in a restore, has no such row, so that caches read the whole topology.
-pub(super) fn record_changes<S: Store>(context: &mut CommandContext<'_, S>) -> Result<(), Error> {
+pub(super) fn record_changes(context: &mut CommandContext<'_>) -> Result<(), Error> {
     if context.apply_version() < LARGE_TOPOLOGY_VERSION {
         return Ok(());
     }

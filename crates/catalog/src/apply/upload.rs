@@ -22,14 +22,14 @@ use crate::key;
 use crate::record;
 use crate::record::blob::BlobReferrer;
 use crate::record::upload::{PartRow, UploadEntryRow, UploadRow};
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 
 /// Maximum number of part rows of an open upload: its own, and those of the source that it holds.
 pub(super) const MAX_OPEN_ROWS: usize = 2 * limits::MAX_PARTS as usize;
 
 /// Creates an upload, using the command's random bits as its id.
-pub(super) fn create<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn create(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     key: &ObjectKey,
     upload: &NewUpload,
@@ -92,8 +92,8 @@ pub(super) fn create<S: Store>(
 }
 
 /// Commits a part, replacing any earlier part with the same number.
-pub(super) fn put_part<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn put_part(
+    context: &mut CommandContext<'_>,
     upload: &UploadKey,
     number: u16,
     part: &NewPart,
@@ -141,8 +141,8 @@ pub(super) fn put_part<S: Store>(
 
 /// Stores and counts a part of an open upload, and frees an earlier part with the same number. Returns the
 /// referrer that the caller must add to the part's blobs.
-pub(super) fn insert_part<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn insert_part(
+    context: &mut CommandContext<'_>,
     upload: &UploadKey,
     mut info: UploadInfo,
     number: u16,
@@ -189,8 +189,8 @@ fn refusal_without_upload(number: u16, part: &NewPart, apply_version: u32) -> Re
 }
 
 /// Removes an upload and its parts. This works even in a fenced bucket.
-pub(super) fn abort<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn abort(
+    context: &mut CommandContext<'_>,
     upload: &UploadKey,
 ) -> Result<DataReply, Error> {
     let row = context.bucket(upload.bucket)?;
@@ -203,8 +203,8 @@ pub(super) fn abort<S: Store>(
 
 /// Removes an open upload and its parts, and returns the number of parts. If the parts exceed the command's
 /// remaining removal budget, they are all left to `run_cleanups`.
-pub(super) fn remove_with_parts<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn remove_with_parts(
+    context: &mut CommandContext<'_>,
     upload: &UploadKey,
     info: &UploadInfo,
 ) -> Result<usize, StoreError> {
@@ -226,8 +226,8 @@ pub(super) fn remove_with_parts<S: Store>(
 }
 
 /// Returns the metadata of an open upload; `None` if the upload is completed, aborted or unknown.
-pub(super) fn find_open<S: Store>(
-    context: &CommandContext<'_, S>,
+pub(super) fn find_open(
+    context: &CommandContext<'_>,
     upload: &UploadKey,
 ) -> Result<Option<UploadInfo>, StoreError> {
     match context.get(&key::data::upload(upload))? {
@@ -238,8 +238,8 @@ pub(super) fn find_open<S: Store>(
 
 /// Removes the rows of an open upload, except the rows of its parts, and subtracts the upload from the
 /// counters.
-pub(super) fn remove_open_upload<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn remove_open_upload(
+    context: &mut CommandContext<'_>,
     upload: &UploadKey,
     info: &UploadInfo,
 ) -> Result<(), StoreError> {
@@ -264,8 +264,8 @@ pub(super) fn remove_open_upload<S: Store>(
 
 /// Removes at most `limit` parts of an open upload and frees their blobs. Returns the number of removed
 /// parts.
-pub(super) fn remove_open_parts<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn remove_open_parts(
+    context: &mut CommandContext<'_>,
     upload: &UploadKey,
     limit: usize,
 ) -> Result<usize, StoreError> {
@@ -281,8 +281,8 @@ pub(super) fn remove_open_parts<S: Store>(
 
 /// Removes a completed upload and its parts. Called when the version that the upload created is removed. If
 /// the parts exceed the command's remaining removal budget, they are all left to `run_cleanups`.
-pub(super) fn remove_completed_upload<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn remove_completed_upload(
+    context: &mut CommandContext<'_>,
     upload: &UploadKey,
     part_count: usize,
 ) -> Result<(), StoreError> {
@@ -299,14 +299,14 @@ pub(super) fn remove_completed_upload<S: Store>(
 
 /// Queues the parts of a removed upload for deletion by `run_cleanups`, which runs at the end of every
 /// command.
-fn schedule_cleanup<S: Store>(context: &mut CommandContext<'_, S>, upload: &UploadKey) {
+fn schedule_cleanup(context: &mut CommandContext<'_>, upload: &UploadKey) {
     context.put_index_row(key::data::upload_cleanup(upload));
     context.group_row().pending_upload_cleanups += 1;
 }
 
 /// Removes at most `limit` parts of uploads that were scheduled for cleanup.
-pub(super) fn run_cleanups<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn run_cleanups(
+    context: &mut CommandContext<'_>,
     limit: usize,
 ) -> Result<(), StoreError> {
     let mut left = limit;
@@ -328,7 +328,7 @@ pub(super) fn run_cleanups<S: Store>(
 }
 
 /// Returns the first upload that is scheduled for cleanup. There must be at least one.
-fn first_cleanup<S: Store>(context: &CommandContext<'_, S>) -> Result<UploadKey, StoreError> {
+fn first_cleanup(context: &CommandContext<'_>) -> Result<UploadKey, StoreError> {
     let mut cursor = context.rows().cursor();
     cursor.seek(&key::data::upload_cleanups())?;
     let row = cursor.current();
@@ -349,8 +349,8 @@ pub(super) struct StoredPart {
 }
 
 /// Returns at most `limit` parts of an upload, in the order of their numbers.
-pub(super) fn stored_parts<S: Store>(
-    context: &CommandContext<'_, S>,
+pub(super) fn stored_parts(
+    context: &CommandContext<'_>,
     upload: &UploadKey,
     limit: usize,
 ) -> Result<Vec<StoredPart>, StoreError> {
@@ -376,8 +376,8 @@ pub(super) fn stored_parts<S: Store>(
 }
 
 /// Deletes a part's row and frees its blobs. The counters are not changed.
-pub(super) fn remove_part<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn remove_part(
+    context: &mut CommandContext<'_>,
     upload: &UploadKey,
     part: &StoredPart,
 ) -> Result<(), StoreError> {

@@ -22,7 +22,7 @@ use crate::record::import::{AdoptionRow, ForeignIdRow};
 use crate::record::object::{CurrentObjectRow, ObjectKeyRow, ObjectRow, VersionRow};
 use crate::record::settings::{BucketAclRow, BucketDocumentRow, BucketPolicyRow};
 use crate::record::upload::{PartRow, UploadEntryRow, UploadRow};
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
 /// Counts of the rows read so far.
 #[derive(Debug, Default)]
@@ -49,7 +49,7 @@ impl DataTally {
     }
 
     /// Reports stored counts that differ from the number of rows or bytes that were read.
-    pub(super) fn compare<S: Store>(&self, audit: &mut Audit<'_, S>) -> Result<(), StoreError> {
+    pub(super) fn compare(&self, audit: &mut Audit<'_>) -> Result<(), StoreError> {
         for (&bucket, counted) in &self.counters {
             let row_key = key::data::range(bucket, "");
             let range = record::get(audit.store, &row_key)?;
@@ -85,8 +85,8 @@ impl DataTally {
 }
 
 #[expect(clippy::too_many_lines, reason = "a flat match with one arm per table")]
-pub(super) fn check<S: Store>(
-    row: &mut Row<'_, '_, S>,
+pub(super) fn check(
+    row: &mut Row<'_, '_>,
     tally: &mut DataTally,
     key: &DataKey,
 ) -> Result<(), StoreError> {
@@ -166,8 +166,8 @@ pub(super) fn check<S: Store>(
 }
 
 /// Checks the rows that belong to the bucket itself.
-fn check_bucket<S: Store>(
-    row: &mut Row<'_, '_, S>,
+fn check_bucket(
+    row: &mut Row<'_, '_>,
     tally: &mut DataTally,
     key: &DataKey,
 ) -> Result<(), StoreError> {
@@ -219,8 +219,8 @@ fn check_bucket<S: Store>(
     Ok(())
 }
 
-fn check_current<S: Store>(
-    row: &mut Row<'_, '_, S>,
+fn check_current(
+    row: &mut Row<'_, '_>,
     tally: &mut DataTally,
     bucket: BucketId,
     key: &ObjectKey,
@@ -242,11 +242,7 @@ fn check_current<S: Store>(
     Ok(())
 }
 
-fn check_key<S: Store>(
-    row: &mut Row<'_, '_, S>,
-    bucket: BucketId,
-    key: &ObjectKey,
-) -> Result<(), StoreError> {
+fn check_key(row: &mut Row<'_, '_>, bucket: BucketId, key: &ObjectKey) -> Result<(), StoreError> {
     let key_row: ObjectKeyRow = row.decode()?;
     if let Some(null) = key_row.null {
         let null = row.get(&key::data::version(bucket, key, null))?;
@@ -269,8 +265,8 @@ fn check_key<S: Store>(
     }
 }
 
-fn check_version<S: Store>(
-    row: &mut Row<'_, '_, S>,
+fn check_version(
+    row: &mut Row<'_, '_>,
     tally: &mut DataTally,
     bucket: BucketId,
     key: &ObjectKey,
@@ -334,8 +330,8 @@ fn check_version<S: Store>(
     }
 }
 
-fn check_content<S: Store>(
-    row: &mut Row<'_, '_, S>,
+fn check_content(
+    row: &mut Row<'_, '_>,
     bucket: BucketId,
     key: &ObjectKey,
     order: Order,
@@ -387,8 +383,8 @@ fn check_content<S: Store>(
     Ok(())
 }
 
-fn check_upload<S: Store>(
-    row: &mut Row<'_, '_, S>,
+fn check_upload(
+    row: &mut Row<'_, '_>,
     tally: &mut DataTally,
     upload: &UploadKey,
 ) -> Result<(), StoreError> {
@@ -416,8 +412,8 @@ fn check_upload<S: Store>(
     }
 }
 
-fn check_part<S: Store>(
-    row: &mut Row<'_, '_, S>,
+fn check_part(
+    row: &mut Row<'_, '_>,
     tally: &mut DataTally,
     upload: &UploadKey,
     number: u16,
@@ -467,8 +463,8 @@ fn check_part<S: Store>(
 }
 
 /// Checks that the content of a version or part matches the encryption and the state of the restore.
-fn check_body<S: Store>(
-    row: &mut Row<'_, '_, S>,
+fn check_body(
+    row: &mut Row<'_, '_>,
     content: &Content,
     len: u64,
     headers: &ObjectHeaders,
@@ -508,8 +504,8 @@ fn check_body<S: Store>(
     }
 }
 
-fn check_extents<S: Store>(
-    row: &mut Row<'_, '_, S>,
+fn check_extents(
+    row: &mut Row<'_, '_>,
     referrer: &BlobReferrer,
     extents: &[Extent],
     len: u64,
@@ -531,8 +527,8 @@ fn check_extents<S: Store>(
     Ok(())
 }
 
-fn check_blob<S: Store>(
-    row: &mut Row<'_, '_, S>,
+fn check_blob(
+    row: &mut Row<'_, '_>,
     tally: &mut DataTally,
     blob: BlobId,
 ) -> Result<(), StoreError> {
@@ -582,8 +578,8 @@ fn check_blob<S: Store>(
     }
 }
 
-fn referrer_content<S: Store>(
-    row: &Row<'_, '_, S>,
+fn referrer_content(
+    row: &Row<'_, '_>,
     referrer: &BlobReferrer,
 ) -> Result<Option<Content>, StoreError> {
     Ok(match referrer {
@@ -599,8 +595,8 @@ fn referrer_content<S: Store>(
     })
 }
 
-fn check_foreign_id<S: Store>(
-    row: &mut Row<'_, '_, S>,
+fn check_foreign_id(
+    row: &mut Row<'_, '_>,
     bucket: BucketId,
     key: &ObjectKey,
     id: &str,

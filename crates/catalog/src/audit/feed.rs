@@ -9,10 +9,10 @@ use crate::key::feed::{CONSUMERS, ENTRIES, FEED_GROUP, FEEDS, PENDING_FEEDS};
 use crate::query::feed::{consumer_rows, feed_row, feed_stamp};
 use crate::record::bucket::BucketRow;
 use crate::record::feed::{ConsumerRow, ConsumerSummary, FeedGroupRow, FeedRow, PeriodsRow};
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
 /// Checks a row of one of the tables in `key::feed`.
-pub(super) fn check<S: Store>(row: &mut Row<'_, '_, S>, table: u8) -> Result<(), StoreError> {
+pub(super) fn check(row: &mut Row<'_, '_>, table: u8) -> Result<(), StoreError> {
     if table == FEED_GROUP {
         return row.decode::<FeedGroupRow>().map(drop);
     }
@@ -55,8 +55,8 @@ pub(super) fn check<S: Store>(row: &mut Row<'_, '_, S>, table: u8) -> Result<(),
 }
 
 /// Checks that a bucket's row agrees with its change feed.
-pub(super) fn check_bucket<S: Store>(
-    row: &mut Row<'_, '_, S>,
+pub(super) fn check_bucket(
+    row: &mut Row<'_, '_>,
     bucket: BucketId,
     stored: &BucketRow,
 ) -> Result<(), StoreError> {
@@ -72,11 +72,7 @@ pub(super) fn check_bucket<S: Store>(
     Ok(())
 }
 
-fn check_feed<S: Store>(
-    row: &mut Row<'_, '_, S>,
-    id: FeedId,
-    feed: &FeedRow,
-) -> Result<(), StoreError> {
+fn check_feed(row: &mut Row<'_, '_>, id: FeedId, feed: &FeedRow) -> Result<(), StoreError> {
     let store = row.audit.store;
     let is_same = feed.consumers == ConsumerSummary::of(&consumer_rows(store, id)?);
     row.require(is_same, "the summary of a feed differs from its consumers");
@@ -108,8 +104,8 @@ fn check_feed<S: Store>(
     Ok(())
 }
 
-fn check_consumer<S: Store>(
-    row: &mut Row<'_, '_, S>,
+fn check_consumer(
+    row: &mut Row<'_, '_>,
     id: &ConsumerId,
     feed: &FeedRow,
 ) -> Result<(), StoreError> {

@@ -6,13 +6,10 @@ use super::Row;
 use crate::key::identity::IdentityKey;
 use crate::query::identity::identity_version;
 use crate::record::identity::{AccountChangeRow, IdentityTotalsRow, RevisionRow};
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 use crate::{key, record};
 
-pub(super) fn check<S: Store>(
-    row: &mut Row<'_, '_, S>,
-    key: &IdentityKey,
-) -> Result<(), StoreError> {
+pub(super) fn check(row: &mut Row<'_, '_>, key: &IdentityKey) -> Result<(), StoreError> {
     let version = identity_version(row.audit.store)?;
     match key {
         IdentityKey::Totals => check_totals(row)?,
@@ -52,12 +49,12 @@ pub(super) fn check<S: Store>(
     Ok(())
 }
 
-fn referenced_change<S: Store>(row: &Row<'_, '_, S>) -> Result<Option<RecordChange>, StoreError> {
+fn referenced_change(row: &Row<'_, '_>) -> Result<Option<RecordChange>, StoreError> {
     let RevisionRow(revision) = row.decode()?;
     row.get(&key::identity::change(revision))
 }
 
-fn check_totals<S: Store>(row: &mut Row<'_, '_, S>) -> Result<(), StoreError> {
+fn check_totals(row: &mut Row<'_, '_>) -> Result<(), StoreError> {
     let totals: IdentityTotalsRow = row.decode()?;
     let changes: Vec<RecordChange> = record::all(row.audit.store, &key::identity::changes())?;
     let len: u64 = changes.iter().map(RecordChange::stored_len).sum();

@@ -13,12 +13,12 @@ use crate::query::lifecycle::{oldest_uploads, schedule_start};
 use crate::record::bucket::{BucketRow, Scheduling};
 use crate::record::lifecycle::{CopyRow, ScanRow, ScheduleRow, ScheduleStartRow};
 use crate::record::object::ObjectRow;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 use crate::{hash, key};
 
 /// Checks a row. `used_copies` has the ids of the copies of all versions, whose table comes earlier.
-pub(super) fn check<S: Store>(
-    row: &mut Row<'_, '_, S>,
+pub(super) fn check(
+    row: &mut Row<'_, '_>,
     used_copies: &BTreeSet<u128>,
     key: &LifecycleKey,
 ) -> Result<(), StoreError> {
@@ -56,8 +56,8 @@ pub(super) fn check<S: Store>(
 }
 
 /// Checks that a bucket schedules all its keys only if it has a lifecycle document.
-pub(super) fn check_scheduling<S: Store>(
-    row: &mut Row<'_, '_, S>,
+pub(super) fn check_scheduling(
+    row: &mut Row<'_, '_>,
     bucket: BucketId,
     stored: &BucketRow,
 ) -> Result<(), StoreError> {
@@ -69,8 +69,8 @@ pub(super) fn check_scheduling<S: Store>(
 }
 
 /// Checks a version's state in a cold tier, and adds its copy to `used_copies`.
-pub(super) fn check_archive<S: Store>(
-    row: &mut Row<'_, '_, S>,
+pub(super) fn check_archive(
+    row: &mut Row<'_, '_>,
     used_copies: &mut BTreeSet<u128>,
     object: &ObjectRow,
 ) -> Result<(), StoreError> {
@@ -86,8 +86,8 @@ pub(super) fn check_archive<S: Store>(
     Ok(())
 }
 
-fn check_scheduled<S: Store>(
-    row: &mut Row<'_, '_, S>,
+fn check_scheduled(
+    row: &mut Row<'_, '_>,
     bucket: BucketId,
     key: &ObjectKey,
 ) -> Result<(), StoreError> {
@@ -103,7 +103,7 @@ fn check_scheduled<S: Store>(
     check_enabled(row, bucket)
 }
 
-fn check_enabled<S: Store>(row: &mut Row<'_, '_, S>, bucket: BucketId) -> Result<(), StoreError> {
+fn check_enabled(row: &mut Row<'_, '_>, bucket: BucketId) -> Result<(), StoreError> {
     let stored = row.get(&key::data::bucket(bucket))?;
     let is_enabled = stored.is_some_and(|stored| stored.scheduling != Scheduling::Unused);
     let problem = "the bucket of a scan or scheduled key is missing, or does not use the schedule";

@@ -8,15 +8,12 @@ use cairn_types::id::PlacementGroupId;
 use super::Row;
 use crate::key::root::MaintenanceKey;
 use crate::record::maintenance::WorkRow;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 use crate::{key, record};
 
 const OTHER_ID: &str = "the id in a row differs from the id in its key";
 
-pub(super) fn check<S: Store>(
-    row: &mut Row<'_, '_, S>,
-    key: &MaintenanceKey,
-) -> Result<(), StoreError> {
+pub(super) fn check(row: &mut Row<'_, '_>, key: &MaintenanceKey) -> Result<(), StoreError> {
     match key {
         MaintenanceKey::DiskCondition(disk) => {
             let condition: DiskCondition = row.decode()?;
@@ -42,11 +39,7 @@ pub(super) fn check<S: Store>(
     Ok(())
 }
 
-fn check_move<S: Store>(
-    row: &mut Row<'_, '_, S>,
-    group: PlacementGroupId,
-    shard: u8,
-) -> Result<(), StoreError> {
+fn check_move(row: &mut Row<'_, '_>, group: PlacementGroupId, shard: u8) -> Result<(), StoreError> {
     let open: MemberMove = row.decode()?;
     row.require((open.group, open.shard) == (group, shard), OTHER_ID);
     row.require(!open.sources.is_empty(), "a move has no source");

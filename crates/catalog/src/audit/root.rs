@@ -11,10 +11,10 @@ use crate::record::cluster::{
     ClusterKeyRow, ClusterRow, DiskRow, MetaNodeRow, NodeRow, PlacementGroupRow, PoolRow,
 };
 use crate::record::directory::{BucketNameRow, DirectoryRow, RangeLocationRow};
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 use crate::{key, record};
 
-pub(super) fn check<S: Store>(row: &mut Row<'_, '_, S>, key: &RootKey) -> Result<(), StoreError> {
+pub(super) fn check(row: &mut Row<'_, '_>, key: &RootKey) -> Result<(), StoreError> {
     let cluster: Option<ClusterRow> = row.get(&key::root::cluster())?;
     row.require(cluster.is_some(), "the cluster is missing");
     match key {
@@ -85,7 +85,7 @@ pub(super) fn check<S: Store>(row: &mut Row<'_, '_, S>, key: &RootKey) -> Result
     Ok(())
 }
 
-fn check_cluster<S: Store>(row: &mut Row<'_, '_, S>) -> Result<(), StoreError> {
+fn check_cluster(row: &mut Row<'_, '_>) -> Result<(), StoreError> {
     let cluster: ClusterRow = row.decode()?;
     if cluster.write_pool.get() != 0 {
         let pool = key::root::pool(cluster.write_pool);
@@ -106,13 +106,12 @@ fn check_cluster<S: Store>(row: &mut Row<'_, '_, S>) -> Result<(), StoreError> {
 }
 
 /// Checks the rows of accounts and their access keys.
-fn check_account<S: Store>(row: &mut Row<'_, '_, S>, key: &RootKey) -> Result<(), StoreError> {
+fn check_account(row: &mut Row<'_, '_>, key: &RootKey) -> Result<(), StoreError> {
     match key {
         RootKey::Identities => {
             let counted = row.decode::<IdentitiesRow>()?.account_count;
             let table = key::root::accounts();
-            let accounts =
-                record::scan::<_, AccountRow>(row.audit.store, &table, &table, usize::MAX)?;
+            let accounts = record::scan::<AccountRow>(row.audit.store, &table, &table, usize::MAX)?;
             let is_counted = u32::try_from(accounts.len()) == Ok(counted);
             row.require(
                 is_counted,
@@ -163,14 +162,14 @@ fn check_account<S: Store>(row: &mut Row<'_, '_, S>, key: &RootKey) -> Result<()
 }
 
 /// Returns the account that an e-mail address or access key refers to.
-fn owner<S: Store>(row: &Row<'_, '_, S>) -> Result<Option<AccountRow>, StoreError> {
+fn owner(row: &Row<'_, '_>) -> Result<Option<AccountRow>, StoreError> {
     let account = row.decode::<AccountIdRow>()?.account;
     row.get(&key::root::account(&account))
 }
 
 /// Checks the rows of the bucket directory and the locations of key ranges.
-fn check_bucket<S: Store>(
-    row: &mut Row<'_, '_, S>,
+fn check_bucket(
+    row: &mut Row<'_, '_>,
     cluster: Option<&ClusterRow>,
     key: &RootKey,
 ) -> Result<(), StoreError> {

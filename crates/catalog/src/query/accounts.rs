@@ -16,8 +16,8 @@ const MAX_PAGE_LEN: u32 = 500;
 
 /// Returns a page of accounts, ordered by id. `known` is the epoch of the client's cached copy. If that epoch
 /// is still current, returns `None` at the cost of one point read.
-pub(super) fn identities<S: Store>(
-    store: &S,
+pub(super) fn identities(
+    store: &dyn Store,
     known: Epoch,
     after: Option<&CanonicalId>,
     limit: u32,

@@ -5,7 +5,7 @@ use cairn_types::archive::RemoteCopy;
 use cairn_types::namespace::data::{ArchivedVersion, LifecycleView};
 
 use crate::record::object::VersionRow;
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 use crate::{key, record};
 
 /// Maximum number of versions that a page visits, including those that are not archived.
@@ -18,13 +18,13 @@ const MAX_READ_LEN: usize = 2 << 20;
 ///
 /// # Errors
 /// When the rows cannot be read.
-pub fn refers_to_copy<S: Store>(store: &S, id: u128) -> Result<bool, StoreError> {
+pub fn refers_to_copy(store: &dyn Store, id: u128) -> Result<bool, StoreError> {
     let row_key = key::lifecycle::referenced_copy(id);
     Ok(store.get(row_key.as_bytes())?.is_some())
 }
 
 /// Returns the page that starts at `from`.
-pub(super) fn page<S: Store>(store: &S, from: &[u8]) -> Result<LifecycleView, StoreError> {
+pub(super) fn page(store: &dyn Store, from: &[u8]) -> Result<LifecycleView, StoreError> {
     let mut versions = Vec::new();
     let mut next = None;
     if has_any(store)? {
@@ -48,7 +48,7 @@ pub(super) fn page<S: Store>(store: &S, from: &[u8]) -> Result<LifecycleView, St
     Ok(LifecycleView::ArchivedVersions { versions, next })
 }
 
-fn has_any<S: Store>(store: &S) -> Result<bool, StoreError> {
+fn has_any(store: &dyn Store) -> Result<bool, StoreError> {
     let table = key::lifecycle::referenced_copies();
     let cursor = record::cursor_at(store, &table, &table)?;
     let first = cursor.current();

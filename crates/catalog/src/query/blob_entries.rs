@@ -19,7 +19,7 @@ use crate::record::blob::{BlobReferrer, BlobRow};
 use crate::record::object::VersionRow;
 use crate::record::upload::UploadRow;
 use crate::record::{self, Record};
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 
 /// Maximum number of entries of a page. With the longest keys, the reply has 1.4 MB.
 const MAX_ENTRIES: u32 = 1_000;
@@ -31,8 +31,8 @@ const MAX_VISITED: usize = 10_000;
 const MAX_READ_LEN: usize = 2 << 20;
 
 /// Returns a page of the referenced blobs of one placement group, starting at `from`.
-pub(super) fn of_placement_group<S: Store>(
-    store: &S,
+pub(super) fn of_placement_group(
+    store: &dyn Store,
     from: BlobId,
     limit: u32,
 ) -> Result<DataView, Error> {
@@ -52,7 +52,7 @@ pub(super) fn of_placement_group<S: Store>(
 }
 
 /// Returns those of `blobs` that are referenced.
-pub(super) fn by_id<S: Store>(store: &S, blobs: &[BlobId]) -> Result<DataView, Error> {
+pub(super) fn by_id(store: &dyn Store, blobs: &[BlobId]) -> Result<DataView, Error> {
     let count = u32::try_from(blobs.len()).unwrap_or(u32::MAX);
     let page = EntryPage::new(store, count);
     let mut page = page.map_err(|_| malformed("a query must name 1 to 1000 blobs"))?;
@@ -66,8 +66,8 @@ pub(super) fn by_id<S: Store>(store: &S, blobs: &[BlobId]) -> Result<DataView, E
 }
 
 /// Returns a page of the degraded blobs after `after`.
-pub(super) fn degraded<S: Store>(
-    store: &S,
+pub(super) fn degraded(
+    store: &dyn Store,
     after: Option<BlobId>,
     limit: u32,
 ) -> Result<DataView, Error> {
@@ -91,8 +91,8 @@ pub(super) fn degraded<S: Store>(
 }
 
 /// Page that is being filled.
-struct EntryPage<'a, S> {
-    store: &'a S,
+struct EntryPage<'a> {
+    store: &'a dyn Store,
     limit: usize,
     entries: Vec<BlobEntry>,
     visited: usize,
@@ -104,8 +104,8 @@ struct EntryPage<'a, S> {
     classes: HashMap<(BucketId, Order), StorageClass>,
 }
 
-impl<'a, S: Store> EntryPage<'a, S> {
-    fn new(store: &'a S, limit: u32) -> Result<Self, Error> {
+impl<'a> EntryPage<'a> {
+    fn new(store: &'a dyn Store, limit: u32) -> Result<Self, Error> {
         Ok(Self {
             store,
             limit: check_limit(limit, 1, MAX_ENTRIES)?,

@@ -8,15 +8,15 @@ use cairn_types::namespace::data::{FreedBlob, GroupStatus};
 use super::{check_limit, malformed};
 use crate::error::Error;
 use crate::record::blob::BlobRow;
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 use crate::{hash, key, record};
 
 /// Maximum number of blobs per query.
 const MAX_BLOBS: usize = 1_000;
 
 /// Returns a page of freed blobs, oldest first.
-pub(super) fn freed<S: Store>(
-    store: &S,
+pub(super) fn freed(
+    store: &dyn Store,
     after: Option<&FreedBlob>,
     limit: u32,
 ) -> Result<DataView, Error> {
@@ -59,7 +59,7 @@ pub(super) fn freed<S: Store>(
 }
 
 /// Returns the blobs in `blobs` that no version or part refers to.
-pub(super) fn unreferenced<S: Store>(store: &S, blobs: &[BlobId]) -> Result<DataView, Error> {
+pub(super) fn unreferenced(store: &dyn Store, blobs: &[BlobId]) -> Result<DataView, Error> {
     if blobs.is_empty() || blobs.len() > MAX_BLOBS {
         return Err(malformed("a query must name 1 to 1000 blobs").into());
     }
@@ -79,7 +79,7 @@ pub(super) fn unreferenced<S: Store>(store: &S, blobs: &[BlobId]) -> Result<Data
 /// The rows of a placement group's blobs are adjacent, because a blob id begins with the placement group id.
 ///
 /// A count from `BlobId::first_in` is taken from the digest, as one page. Only rows prove that a group is empty.
-pub(super) fn count<S: Store>(store: &S, from: BlobId) -> Result<DataView, Error> {
+pub(super) fn count(store: &dyn Store, from: BlobId) -> Result<DataView, Error> {
     if from == BlobId::first_in(from.placement_group())
         && let Some(digest) = super::digest::stored(store, from.placement_group())?
         && digest.blobs > 0
@@ -109,7 +109,7 @@ pub(super) fn count<S: Store>(store: &S, from: BlobId) -> Result<DataView, Error
 }
 
 /// Returns the clock, the collection horizon, the blob counts and the state hash of the group.
-pub(super) fn status<S: Store>(store: &S) -> Result<DataView, Error> {
+pub(super) fn status(store: &dyn Store) -> Result<DataView, Error> {
     let collection = record::get(store, &key::data::collection())?.unwrap_or_default();
     let row = record::get(store, &key::group())?.unwrap_or_default();
     let corrected = row.corrections().last().map(|last| last.to);

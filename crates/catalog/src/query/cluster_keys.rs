@@ -7,14 +7,14 @@ use super::check_limit;
 use super::listing::MAX_PAGE_LEN;
 use crate::error::Error;
 use crate::record::cluster::ClusterKeyRow;
-use crate::store::{Cursor, Store};
+use crate::store::Store;
 use crate::{key, record};
 
 /// Total length of the rows after which a page ends, in bytes. One row has at most 150 KB.
 const MAX_READ_LEN: usize = 2 << 20;
 
 /// Returns a page of the keys whose names are at least `from`.
-pub(super) fn page<S: Store>(store: &S, from: &str, limit: u32) -> Result<RootView, Error> {
+pub(super) fn page(store: &dyn Store, from: &str, limit: u32) -> Result<RootView, Error> {
     let limit = check_limit(limit, 1, MAX_PAGE_LEN)?;
     let table = key::root::cluster_keys();
     let mut keys = Vec::new();

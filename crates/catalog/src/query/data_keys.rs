@@ -11,7 +11,7 @@ use super::{bucket, malformed};
 use crate::error::Error;
 use crate::record::object::VersionRow;
 use crate::record::upload::UploadRow;
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 use crate::{key, record};
 
 /// Maximum number of uploads and versions that a page visits, including those without a data key.
@@ -24,7 +24,7 @@ const MAX_READ_LEN: usize = 2 << 20;
 ///
 /// No page has both uploads and versions. If an upload is completed before the caller has resealed its key,
 /// the new version thus appears in a later page.
-pub(super) fn page<S: Store>(store: &S, bucket: BucketId, from: &[u8]) -> Result<DataView, Error> {
+pub(super) fn page(store: &dyn Store, bucket: BucketId, from: &[u8]) -> Result<DataView, Error> {
     bucket::check_exists(store, bucket)?;
     let uploads = key::data::upload_entry_prefix(bucket, "");
     let versions = key::data::version_prefix(bucket, "");
@@ -55,15 +55,15 @@ pub(super) fn page<S: Store>(store: &S, bucket: BucketId, from: &[u8]) -> Result
 }
 
 /// Page that is being filled.
-struct DataKeyPage<'a, S> {
-    store: &'a S,
+struct DataKeyPage<'a> {
+    store: &'a dyn Store,
     bucket: BucketId,
     entries: Vec<ListedDataKey>,
     visited: usize,
     read_len: usize,
 }
 
-impl<S: Store> DataKeyPage<'_, S> {
+impl DataKeyPage<'_> {
     /// Visits the rows with `prefix`, beginning at `from`. Returns the key of the first row that did not fit.
     fn fill(
         &mut self,

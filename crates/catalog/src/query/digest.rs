@@ -5,7 +5,7 @@ use cairn_types::digest::{BlobDigest, Digest, MAX_LISTED_BLOBS};
 use cairn_types::id::{BlobId, PlacementGroupId};
 
 use crate::record::blob::{BlobReferrer, BlobRow};
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 use crate::{key, record};
 
 /// Maximum number of degraded blobs. Each costs two random reads.
@@ -15,8 +15,8 @@ const MAX_DEGRADED: usize = 1_000;
 const GROUP_PREFIX_LEN: usize = 5;
 
 /// Returns the digest of all referenced blobs of a placement group; `None` if it is not built yet.
-pub(super) fn stored<S: Store>(
-    store: &S,
+pub(super) fn stored(
+    store: &dyn Store,
     group: PlacementGroupId,
 ) -> Result<Option<Digest>, StoreError> {
     let row = record::get(store, &key::group())?.unwrap_or_default();
@@ -28,8 +28,8 @@ pub(super) fn stored<S: Store>(
 }
 
 /// Answers `DataQuery::BlobDigest`. Cost: up to three seeks, and the rows of the listed blobs.
-pub(super) fn with_lists<S: Store>(
-    store: &S,
+pub(super) fn with_lists(
+    store: &dyn Store,
     recent_from: BlobId,
 ) -> Result<Option<BlobDigest>, StoreError> {
     let group = recent_from.placement_group();
@@ -79,11 +79,7 @@ pub(super) fn with_lists<S: Store>(
 }
 
 /// Returns the rows from the key `from` to the end of its placement group. Stops once there are more than `limit`.
-fn rows<S: Store>(
-    store: &S,
-    from: &[u8],
-    limit: usize,
-) -> Result<Vec<(Vec<u8>, Bytes)>, StoreError> {
+fn rows(store: &dyn Store, from: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Bytes)>, StoreError> {
     let (prefix, _) = from.split_at(GROUP_PREFIX_LEN);
     let mut cursor = record::cursor_at(store, prefix, from)?;
     let mut rows = Vec::new();

@@ -9,7 +9,7 @@ use cairn_types::namespace::{Refusal, RootView};
 use super::check_limit;
 use crate::error::Error;
 use crate::record::directory::{DirectoryRow, RangeLocationRow};
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 use crate::{key, record};
 
 /// Maximum number of buckets per page.
@@ -22,13 +22,13 @@ pub(super) struct Page<'a> {
     pub(super) limit: u32,
 }
 
-pub(super) fn bucket_by_name<S: Store>(store: &S, name: &BucketName) -> Result<RootView, Error> {
+pub(super) fn bucket_by_name(store: &dyn Store, name: &BucketName) -> Result<RootView, Error> {
     let row = record::get(store, &key::root::directory(name.as_str()))?;
     let row = row.ok_or(Refusal::NoSuchBucket)?;
     Ok(RootView::Bucket(with_ranges(store, name.clone(), row)?))
 }
 
-pub(super) fn bucket_by_id<S: Store>(store: &S, bucket: BucketId) -> Result<RootView, Error> {
+pub(super) fn bucket_by_id(store: &dyn Store, bucket: BucketId) -> Result<RootView, Error> {
     let entry = entry_by_id(store, bucket)?.ok_or(Refusal::NoSuchBucket)?;
     Ok(RootView::Bucket(entry))
 }
@@ -36,7 +36,7 @@ pub(super) fn bucket_by_id<S: Store>(store: &S, bucket: BucketId) -> Result<Root
 /// Returns a page of existing buckets, ordered by name. Includes buckets whose deletion may still fail.
 ///
 /// Cost: one seek, and one more per bucket for its key ranges.
-pub(super) fn buckets<S: Store>(store: &S, page: &Page<'_>) -> Result<RootView, Error> {
+pub(super) fn buckets(store: &dyn Store, page: &Page<'_>) -> Result<RootView, Error> {
     let limit = check_limit(page.limit, 1, MAX_PAGE_LEN)?;
     let table = key::root::directory_prefix(page.prefix);
     // Names contain no zero byte, so this is the smallest key after `after`.
@@ -67,7 +67,7 @@ pub(super) fn buckets<S: Store>(store: &S, page: &Page<'_>) -> Result<RootView, 
 }
 
 /// Whether `owner` owns any bucket, whatever its state. Scans the directory until it finds one.
-pub(crate) fn owns_any<S: Store>(store: &S, owner: &str) -> Result<bool, StoreError> {
+pub(crate) fn owns_any(store: &dyn Store, owner: &str) -> Result<bool, StoreError> {
     let table = key::root::directory_prefix("");
     let mut cursor = store.cursor();
     cursor.seek(&table)?;
@@ -84,8 +84,8 @@ pub(crate) fn owns_any<S: Store>(store: &S, owner: &str) -> Result<bool, StoreEr
 /// Returns a page of existing buckets of one owner, like [`buckets`].
 ///
 /// Cost: one seek, and per bucket one point read and one seek.
-pub(super) fn owned_buckets<S: Store>(
-    store: &S,
+pub(super) fn owned_buckets(
+    store: &dyn Store,
     owner: &str,
     page: &Page<'_>,
 ) -> Result<RootView, Error> {
@@ -121,8 +121,8 @@ pub(super) fn owned_buckets<S: Store>(
 }
 
 /// Returns the directory entry of a bucket, including its key ranges.
-pub(crate) fn entry_by_id<S: Store>(
-    store: &S,
+pub(crate) fn entry_by_id(
+    store: &dyn Store,
     bucket: BucketId,
 ) -> Result<Option<BucketEntry>, StoreError> {
     let Some(name) = record::get(store, &key::root::bucket_name(bucket))? else {
@@ -151,8 +151,8 @@ pub(crate) fn entry(name: BucketName, row: DirectoryRow, ranges: Vec<KeyRange>) 
     }
 }
 
-fn with_ranges<S: Store>(
-    store: &S,
+fn with_ranges(
+    store: &dyn Store,
     name: BucketName,
     row: DirectoryRow,
 ) -> Result<BucketEntry, StoreError> {

@@ -11,7 +11,7 @@ use super::listing::MAX_PAGE_LEN;
 use crate::error::Error;
 use crate::key::feed::{CONSUMERS, FEEDS, PENDING_FEEDS};
 use crate::record::feed::{ConsumerRow, FeedRow};
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 use crate::{key, record};
 
 /// Length after which a page of entries or consumers ends, in bytes.
@@ -29,7 +29,7 @@ pub(crate) const MISSING_ENTRY: StoreError = StoreError::Inconsistent {
 ///
 /// # Errors
 /// The row cannot be read.
-pub fn feed_stamp<S: Store>(store: &S) -> Result<u64, StoreError> {
+pub fn feed_stamp(store: &dyn Store) -> Result<u64, StoreError> {
     Ok(record::get(store, &key::group())?.map_or(0, |row| row.feed_stamp))
 }
 
@@ -37,7 +37,7 @@ pub fn feed_stamp<S: Store>(store: &S) -> Result<u64, StoreError> {
 ///
 /// # Errors
 /// The row cannot be read.
-pub fn feed_head<S: Store>(store: &S, id: FeedId) -> Result<u64, StoreError> {
+pub fn feed_head(store: &dyn Store, id: FeedId) -> Result<u64, StoreError> {
     Ok(feed_row(store, id)?.head.sequence)
 }
 
@@ -45,7 +45,7 @@ pub fn feed_head<S: Store>(store: &S, id: FeedId) -> Result<u64, StoreError> {
 ///
 /// # Errors
 /// The rows cannot be read.
-pub fn feed_sizes<S: Store>(store: &S) -> Result<Vec<(FeedId, u64)>, StoreError> {
+pub fn feed_sizes(store: &dyn Store) -> Result<Vec<(FeedId, u64)>, StoreError> {
     let prefix = [FEEDS];
     let mut sizes = Vec::new();
     let mut cursor = record::cursor_at(store, &prefix, &prefix)?;
@@ -59,7 +59,7 @@ pub fn feed_sizes<S: Store>(store: &S) -> Result<Vec<(FeedId, u64)>, StoreError>
     Ok(sizes)
 }
 
-pub(super) fn view<S: Store>(store: &S, query: &FeedQuery) -> Result<FeedView, Error> {
+pub(super) fn view(store: &dyn Store, query: &FeedQuery) -> Result<FeedView, Error> {
     Ok(match query {
         FeedQuery::Entries { feed, after, limit } => {
             check_limit(*limit, 0, MAX_PAGE_LEN)?;
@@ -89,13 +89,13 @@ pub(super) fn view<S: Store>(store: &S, query: &FeedQuery) -> Result<FeedView, E
 }
 
 /// Returns the row of a feed, or the default for a feed that was never on.
-pub(crate) fn feed_row<S: Store>(store: &S, id: FeedId) -> Result<FeedRow, StoreError> {
+pub(crate) fn feed_row(store: &dyn Store, id: FeedId) -> Result<FeedRow, StoreError> {
     Ok(record::get(store, &key::feed::feed(id))?.unwrap_or_default())
 }
 
 /// Returns all consumers of a feed, in order of their ids. Cost: one seek.
-pub(crate) fn consumer_rows<S: Store>(
-    store: &S,
+pub(crate) fn consumer_rows(
+    store: &dyn Store,
     feed: FeedId,
 ) -> Result<Vec<(ConsumerId, ConsumerRow)>, StoreError> {
     let prefix = key::feed::feed_prefix(CONSUMERS, feed);
@@ -106,8 +106,8 @@ pub(crate) fn consumer_rows<S: Store>(
 
 /// Returns a page of the entries after `after`, up to `last`. The seek starts at an existing row, so it steps
 /// over no deleted ones.
-fn entries<S: Store>(
-    store: &S,
+fn entries(
+    store: &dyn Store,
     id: FeedId,
     row: &FeedRow,
     after: u64,
@@ -141,7 +141,7 @@ fn entries<S: Store>(
     Ok(entries)
 }
 
-fn batch<S: Store>(store: &S, id: &ConsumerId, limit: u32) -> Result<Option<Batch>, StoreError> {
+fn batch(store: &dyn Store, id: &ConsumerId, limit: u32) -> Result<Option<Batch>, StoreError> {
     let Some(row) = record::get(store, &key::feed::consumer(id))? else {
         return Ok(None);
     };
@@ -160,8 +160,8 @@ fn batch<S: Store>(store: &S, id: &ConsumerId, limit: u32) -> Result<Option<Batc
 }
 
 /// Returns a page of consumers. With `only_pending`, feeds whose consumers have no work are not read.
-fn consumer_page<S: Store>(
-    store: &S,
+fn consumer_page(
+    store: &dyn Store,
     bucket: Option<BucketId>,
     only_pending: bool,
     after: Option<&ConsumerId>,
@@ -200,8 +200,8 @@ fn consumer_page<S: Store>(
     Ok(page)
 }
 
-fn with_backlog<S: Store>(
-    store: &S,
+fn with_backlog(
+    store: &dyn Store,
     feed: &FeedRow,
     id: ConsumerId,
     row: ConsumerRow,

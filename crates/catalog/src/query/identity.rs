@@ -13,7 +13,7 @@ use cairn_types::namespace::identity::{
 use crate::error::Error;
 use crate::record::account::AccountRow;
 use crate::record::identity::RevisionRow;
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 use crate::{key, record};
 
 /// Maximum number of changed records in a page.
@@ -23,7 +23,7 @@ const MAX_PAGE_LEN: usize = 1_000;
 ///
 /// # Errors
 /// The rows cannot be read.
-pub fn identity_version<S: Store>(store: &S) -> Result<IdentityVersion, StoreError> {
+pub fn identity_version(store: &dyn Store) -> Result<IdentityVersion, StoreError> {
     let accounts = record::get(store, &key::root::identities())?.unwrap_or_default();
     let totals = record::get(store, &key::identity::totals())?.unwrap_or_default();
     Ok(IdentityVersion {
@@ -36,8 +36,8 @@ pub fn identity_version<S: Store>(store: &S) -> Result<IdentityVersion, StoreErr
 ///
 /// # Errors
 /// The rows cannot be read.
-pub fn identity_growth<S: Store>(
-    store: &S,
+pub fn identity_growth(
+    store: &dyn Store,
     transaction: &IdentityTransaction,
 ) -> Result<usize, StoreError> {
     let mut before = 0;
@@ -55,12 +55,12 @@ pub fn identity_growth<S: Store>(
 }
 
 /// Whether an account owns at least one identity record.
-pub(crate) fn has_records<S: Store>(store: &S, owner: &CanonicalId) -> Result<bool, StoreError> {
+pub(crate) fn has_records(store: &dyn Store, owner: &CanonicalId) -> Result<bool, StoreError> {
     let prefix = key::identity::records_of(owner);
-    Ok(!record::scan::<_, RevisionRow>(store, &prefix, &prefix, 1)?.is_empty())
+    Ok(!record::scan::<RevisionRow>(store, &prefix, &prefix, 1)?.is_empty())
 }
 
-pub(super) fn changes<S: Store>(store: &S, after: IdentityVersion) -> Result<RootView, Error> {
+pub(super) fn changes(store: &dyn Store, after: IdentityVersion) -> Result<RootView, Error> {
     let totals = record::get(store, &key::identity::totals())?.unwrap_or_default();
     let mut page = RecordChanges {
         version: identity_version(store)?,
@@ -91,8 +91,8 @@ pub(super) fn changes<S: Store>(store: &S, after: IdentityVersion) -> Result<Roo
 
 /// Returns `None` if the ring lacks one of the changes: it was overwritten, or made under an older apply
 /// version, or a restore has skipped its epoch.
-fn account_changes<S: Store>(
-    store: &S,
+fn account_changes(
+    store: &dyn Store,
     after: Epoch,
     current: Epoch,
 ) -> Result<Option<AccountChanges>, StoreError> {

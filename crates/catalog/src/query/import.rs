@@ -10,8 +10,8 @@ use crate::record::import::AdoptionRow;
 use crate::store::Store;
 use crate::{key, record};
 
-pub(super) fn adoptions<S: Store>(
-    store: &S,
+pub(super) fn adoptions(
+    store: &dyn Store,
     query: &AdoptionQuery,
 ) -> Result<Vec<Option<u64>>, Error> {
     check_limit(

@@ -15,7 +15,7 @@ use super::{archived, check_limit};
 use crate::error::Error;
 use crate::record::lifecycle::{CopyRow, ScanRow};
 use crate::record::object::VersionRow;
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 use crate::{clock, key, record};
 
 /// Maximum number of scans, copies or versions of one key in a page.
@@ -34,7 +34,7 @@ const MAX_DUE_READ_LEN: usize = 2 << 20;
 /// Bytes that each key, version and upload is counted with for its id and time in the reply.
 const ITEM_OVERHEAD: usize = 32;
 
-pub(super) fn view<S: Store>(store: &S, query: &LifecycleQuery) -> Result<LifecycleView, Error> {
+pub(super) fn view(store: &dyn Store, query: &LifecycleQuery) -> Result<LifecycleView, Error> {
     match query {
         LifecycleQuery::Due {
             after,
@@ -57,7 +57,7 @@ pub(super) fn view<S: Store>(store: &S, query: &LifecycleQuery) -> Result<Lifecy
         }
         LifecycleQuery::Scans => {
             let table = key::lifecycle::scans();
-            let rows = record::scan::<_, ScanRow>(store, &table, &table, MAX_ITEMS)?;
+            let rows = record::scan::<ScanRow>(store, &table, &table, MAX_ITEMS)?;
             let buckets = rows.iter().map(|(id, _)| key::lifecycle::parse_scan(id));
             Ok(LifecycleView::Scans(buckets.collect::<Result<_, _>>()?))
         }
@@ -74,7 +74,7 @@ pub(super) fn view<S: Store>(store: &S, query: &LifecycleQuery) -> Result<Lifecy
 }
 
 /// Returns a row key before which the table of due keys is empty.
-pub(crate) fn schedule_start<S: Store>(store: &S) -> Result<Vec<u8>, StoreError> {
+pub(crate) fn schedule_start(store: &dyn Store) -> Result<Vec<u8>, StoreError> {
     Ok(
         match record::get(store, &key::lifecycle::schedule_start())? {
             Some(row) => row.0,
@@ -84,8 +84,8 @@ pub(crate) fn schedule_start<S: Store>(store: &S) -> Result<Vec<u8>, StoreError>
 }
 
 /// Returns at most `limit` open uploads of a key with their creation times, oldest first.
-pub(crate) fn oldest_uploads<S: Store>(
-    store: &S,
+pub(crate) fn oldest_uploads(
+    store: &dyn Store,
     bucket: BucketId,
     key: &ObjectKey,
     limit: usize,
@@ -105,8 +105,8 @@ pub(crate) fn oldest_uploads<S: Store>(
 }
 
 /// Returns a page of due keys. Cost: one point read and one seek if no key is due.
-fn due<S: Store>(
-    store: &S,
+fn due(
+    store: &dyn Store,
     after: Option<&ScheduledKey>,
     until: Timestamp,
     limit: u32,
@@ -154,7 +154,7 @@ struct HistoryReader {
 }
 
 impl HistoryReader {
-    fn open<S: Store>(store: &S, bucket: BucketId) -> Result<Self, Error> {
+    fn open(store: &dyn Store, bucket: BucketId) -> Result<Self, Error> {
         let row = record::get(store, &key::data::bucket(bucket))?;
         let range = record::get(store, &key::data::range(bucket, ""))?;
         let (row, range) = row.zip(range).ok_or(Refusal::NoSuchBucket)?;
@@ -167,9 +167,9 @@ impl HistoryReader {
     }
 
     /// Returns a page with true times, which differ from the stored ones if the clock was behind.
-    fn page<S: Store>(
+    fn page(
         self,
-        store: &S,
+        store: &dyn Store,
         key: &ObjectKey,
         after: Option<VersionId>,
     ) -> Result<HistoryPage, StoreError> {
@@ -191,9 +191,9 @@ impl HistoryReader {
         Ok(page)
     }
 
-    fn stored_page<S: Store>(
+    fn stored_page(
         self,
-        store: &S,
+        store: &dyn Store,
         key: &ObjectKey,
         after: Option<VersionId>,
     ) -> Result<HistoryPage, StoreError> {
@@ -235,9 +235,9 @@ struct HistoryPage {
 
 impl HistoryPage {
     /// Adds the versions whose row keys have `prefix`, beginning at `from`, until the page is full.
-    fn add_versions<S: Store>(
+    fn add_versions(
         &mut self,
-        store: &S,
+        store: &dyn Store,
         prefix: &[u8],
         from: &[u8],
     ) -> Result<(), StoreError> {

@@ -18,7 +18,7 @@ use super::{bucket, check_limit};
 use crate::error::Error;
 use crate::record::object::CurrentObjectRow;
 use crate::record::upload::{UploadEntryRow, UploadRow};
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 use crate::{key, record};
 
 /// Maximum number of rows per page.
@@ -45,7 +45,7 @@ impl KeyFilter<'_> {
 }
 
 /// Returns a page of current objects.
-pub(super) fn objects<S: Store>(store: &S, query: &ListObjects) -> Result<DataView, Error> {
+pub(super) fn objects(store: &dyn Store, query: &ListObjects) -> Result<DataView, Error> {
     bucket::check_exists(store, query.bucket)?;
     let limit = check_limit(query.limit, 0, MAX_PAGE_LEN)?;
     let filter = KeyFilter {
@@ -88,7 +88,7 @@ pub(super) fn objects<S: Store>(store: &S, query: &ListObjects) -> Result<DataVi
 }
 
 /// Returns a page of open uploads, by key and then in the order of their creation.
-pub(super) fn uploads<S: Store>(store: &S, query: &ListUploads) -> Result<DataView, Error> {
+pub(super) fn uploads(store: &dyn Store, query: &ListUploads) -> Result<DataView, Error> {
     bucket::check_exists(store, query.bucket)?;
     let limit = check_limit(query.limit, 0, MAX_PAGE_LEN)?;
     let filter = KeyFilter {
@@ -150,7 +150,7 @@ pub(super) fn uploads<S: Store>(store: &S, query: &ListUploads) -> Result<DataVi
     })
 }
 
-fn is_imported<S: Store>(store: &S, upload: &UploadKey) -> Result<bool, StoreError> {
+fn is_imported(store: &dyn Store, upload: &UploadKey) -> Result<bool, StoreError> {
     let Some(UploadRow::Open(info)) = record::get(store, &key::data::upload(upload))? else {
         return Ok(false);
     };
@@ -227,7 +227,7 @@ fn listed_object(key: &str, value: &[u8]) -> Result<ListedObject, StoreError> {
 /// Uploads of a key are in the order of their creation, which the upload id does not contain. If the upload
 /// no longer exists, the listing repeats all uploads of the key: listing an upload twice is better than
 /// omitting one.
-fn start_after_upload<S: Store>(store: &S, query: &ListUploads) -> Result<Vec<u8>, StoreError> {
+fn start_after_upload(store: &dyn Store, query: &ListUploads) -> Result<Vec<u8>, StoreError> {
     let of_key = key::data::upload_entries_of(query.bucket, &query.after_key);
     match query.after_upload {
         None => Ok(key::after_prefix(of_key)),
@@ -238,8 +238,8 @@ fn start_after_upload<S: Store>(store: &S, query: &ListUploads) -> Result<Vec<u8
     }
 }
 
-fn entry_key<S: Store>(
-    store: &S,
+fn entry_key(
+    store: &dyn Store,
     query: &ListUploads,
     upload: UploadId,
 ) -> Result<Option<Vec<u8>>, StoreError> {

@@ -15,8 +15,8 @@ use crate::store::{Store, StoreError};
 use crate::{key, record};
 
 /// Returns a version with everything in its row, including inline bytes and extents.
-pub(super) fn object<S: Store>(
-    store: &S,
+pub(super) fn object(
+    store: &dyn Store,
     bucket: BucketId,
     key: &ObjectKey,
     version: Option<NamedVersion>,
@@ -27,8 +27,8 @@ pub(super) fn object<S: Store>(
 }
 
 /// Like `object`, with the first parts that have the requested bytes.
-pub(super) fn with_parts<S: Store>(
-    store: &S,
+pub(super) fn with_parts(
+    store: &dyn Store,
     bucket: BucketId,
     key: &ObjectKey,
     version: Option<NamedVersion>,
@@ -41,8 +41,8 @@ pub(super) fn with_parts<S: Store>(
 }
 
 /// Returns a version without its bytes and their locations. The list of parts is included.
-pub(super) fn head<S: Store>(
-    store: &S,
+pub(super) fn head(
+    store: &dyn Store,
     bucket: BucketId,
     key: &ObjectKey,
     version: Option<NamedVersion>,
@@ -60,8 +60,8 @@ pub(super) fn head<S: Store>(
 
 /// Finds an object version (not a delete marker) and returns it with its order. If no
 /// version is specified, finds the newest one.
-pub(crate) fn find<S: Store>(
-    store: &S,
+pub(crate) fn find(
+    store: &dyn Store,
     bucket: BucketId,
     key: &ObjectKey,
     version: Option<NamedVersion>,
@@ -90,8 +90,8 @@ pub(crate) fn find<S: Store>(
 }
 
 /// Finds a version or delete marker by its own id or by its foreign id, which may look like an own one.
-pub(crate) fn by_id<S: Store>(
-    store: &S,
+pub(crate) fn by_id(
+    store: &dyn Store,
     bucket: BucketId,
     key: &ObjectKey,
     id: VersionId,
@@ -111,8 +111,8 @@ pub(crate) fn by_id<S: Store>(
     )))
 }
 
-fn newest<S: Store>(
-    store: &S,
+fn newest(
+    store: &dyn Store,
     bucket: BucketId,
     key: &ObjectKey,
 ) -> Result<(Order, VersionRow), Error> {
@@ -121,8 +121,8 @@ fn newest<S: Store>(
     Ok((order, referenced_version(store, bucket, key, order)?))
 }
 
-fn null<S: Store>(
-    store: &S,
+fn null(
+    store: &dyn Store,
     bucket: BucketId,
     key: &ObjectKey,
 ) -> Result<(Order, VersionRow), Error> {
@@ -133,8 +133,8 @@ fn null<S: Store>(
 }
 
 /// Reads the version at `order`. The order comes from the key's `ObjectKeyRow`, so the version must exist.
-fn referenced_version<S: Store>(
-    store: &S,
+fn referenced_version(
+    store: &dyn Store,
     bucket: BucketId,
     key: &ObjectKey,
     order: Order,

@@ -9,21 +9,21 @@ use cairn_types::settings::Quota;
 use super::directory;
 use crate::error::Error;
 use crate::record::quota::QuotasRow;
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 use crate::{key, record};
 
-pub(crate) fn ledger<S: Store>(store: &S, owner: &CanonicalId) -> Result<QuotaLedger, StoreError> {
+pub(crate) fn ledger(store: &dyn Store, owner: &CanonicalId) -> Result<QuotaLedger, StoreError> {
     let stored = record::get(store, &key::quota::ledger(owner.as_str()))?;
     Ok(stored.unwrap_or_else(|| QuotaLedger::new(owner.clone())))
 }
 
-pub(crate) fn share<S: Store>(store: &S, owner: &CanonicalId) -> Result<Share, StoreError> {
+pub(crate) fn share(store: &dyn Store, owner: &CanonicalId) -> Result<Share, StoreError> {
     Ok(record::get(store, &key::quota::share(owner.as_str()))?.unwrap_or_default())
 }
 
 /// Returns the id of `owner` if a quota limits the contents of that owner's buckets.
-pub(crate) fn limited_owner<S: Store>(
-    store: &S,
+pub(crate) fn limited_owner(
+    store: &dyn Store,
     owner: &str,
 ) -> Result<Option<CanonicalId>, StoreError> {
     let ledger = record::get(store, &key::quota::ledger(owner))?;
@@ -31,7 +31,7 @@ pub(crate) fn limited_owner<S: Store>(
     Ok(limited.map(|ledger| ledger.owner))
 }
 
-pub(super) fn ledger_view<S: Store>(store: &S, owner: &CanonicalId) -> Result<RootView, Error> {
+pub(super) fn ledger_view(store: &dyn Store, owner: &CanonicalId) -> Result<RootView, Error> {
     let ledger = ledger(store, owner)?;
     let creating = ledger.needs_count.then(|| pending_buckets(store, owner));
     let creating = creating.transpose()?.unwrap_or_default();
@@ -39,12 +39,12 @@ pub(super) fn ledger_view<S: Store>(store: &S, owner: &CanonicalId) -> Result<Ro
 }
 
 /// Returns all quotas, unless their epoch is `known`. Cost: one point read, and after a change all ledgers.
-pub(super) fn all<S: Store>(store: &S, known: Epoch) -> Result<RootView, Error> {
+pub(super) fn all(store: &dyn Store, known: Epoch) -> Result<RootView, Error> {
     let QuotasRow(epoch) = record::get(store, &key::quota::quotas())?.unwrap_or_default();
     if epoch == known {
         return Ok(RootView::OwnerQuotas(None));
     }
-    let quotas = record::all::<_, QuotaLedger>(store, &[key::quota::LEDGERS])?
+    let quotas = record::all::<QuotaLedger>(store, &[key::quota::LEDGERS])?
         .into_iter()
         .filter(|ledger| ledger.quota != Quota::default())
         .map(|ledger| (ledger.owner, ledger.quota))
@@ -52,7 +52,7 @@ pub(super) fn all<S: Store>(store: &S, known: Epoch) -> Result<RootView, Error> 
     Ok(RootView::OwnerQuotas(Some(OwnerQuotas { epoch, quotas })))
 }
 
-fn pending_buckets<S: Store>(store: &S, owner: &CanonicalId) -> Result<Vec<BucketId>, StoreError> {
+fn pending_buckets(store: &dyn Store, owner: &CanonicalId) -> Result<Vec<BucketId>, StoreError> {
     let mut buckets = Vec::new();
     let mut cursor = record::table_cursor_at(store, &key::root::pending_buckets())?;
     while let Some((row_key, _)) = cursor.current()

@@ -12,7 +12,7 @@ use crate::store::{Store, StoreError};
 use crate::{key, record};
 
 /// Returns all settings of a bucket. Cost: three point reads and a seek.
-pub(super) fn settings<S: Store>(store: &S, bucket: BucketId) -> Result<DataView, Error> {
+pub(super) fn settings(store: &dyn Store, bucket: BucketId) -> Result<DataView, Error> {
     let row = record::get(store, &key::data::bucket(bucket))?;
     let row = row.ok_or(Refusal::NoSuchBucket)?;
     let acl = record::get(store, &key::data::bucket_acl(bucket))?;
@@ -36,7 +36,7 @@ pub(super) fn settings<S: Store>(store: &S, bucket: BucketId) -> Result<DataView
 }
 
 /// Whether the bucket exists and its settings still have the epoch in `guard`.
-pub(crate) fn is_current<S: Store>(store: &S, guard: SettingsGuard) -> Result<bool, StoreError> {
+pub(crate) fn is_current(store: &dyn Store, guard: SettingsGuard) -> Result<bool, StoreError> {
     let row = record::get(store, &key::data::bucket(guard.bucket))?;
     Ok(row.is_some_and(|row| row.settings_epoch == guard.settings))
 }

@@ -18,7 +18,7 @@ use crate::store::Store;
 const PAGE_GROUPS: usize = 2_048;
 
 /// Returns the cluster's constants, or `None` before genesis.
-pub(super) fn cluster<S: Store>(store: &S) -> Result<RootView, Error> {
+pub(super) fn cluster(store: &dyn Store) -> Result<RootView, Error> {
     let row = record::get(store, &key::root::cluster())?;
     Ok(RootView::Cluster(row.map(|row| row.info)))
 }
@@ -26,8 +26,8 @@ pub(super) fn cluster<S: Store>(store: &S) -> Result<RootView, Error> {
 /// Returns the topology, or `None` if the client's cached copy is up to date. `known` is the epoch of that
 /// copy. With `page`, returns only a page of placement groups from that id on, and their moves. Only the
 /// last page has the storage nodes, disks and conditions.
-pub(super) fn topology<S: Store>(
-    store: &S,
+pub(super) fn topology(
+    store: &dyn Store,
     known: Epoch,
     page: Option<PlacementGroupId>,
 ) -> Result<RootView, Error> {
@@ -72,7 +72,7 @@ pub(super) fn topology<S: Store>(
 }
 
 /// Returns the changes of the topology after the epoch `known`, or else the first page.
-pub(super) fn changes<S: Store>(store: &S, known: Epoch) -> Result<RootView, Error> {
+pub(super) fn changes(store: &dyn Store, known: Epoch) -> Result<RootView, Error> {
     let row = record::get(store, &key::root::cluster())?;
     let changed = match &row {
         Some(row) if known < row.topology_epoch => changed_ids(store, known, row.topology_epoch)?,
@@ -104,8 +104,8 @@ pub(super) fn changes<S: Store>(store: &S, known: Epoch) -> Result<RootView, Err
 }
 
 /// Returns the ids that have changed between two epochs; `None` if they are too many, or not all recorded.
-fn changed_ids<S: Store>(
-    store: &S,
+fn changed_ids(
+    store: &dyn Store,
     known: Epoch,
     current: Epoch,
 ) -> Result<Option<ChangedIds>, Error> {
@@ -126,7 +126,7 @@ fn changed_ids<S: Store>(
 }
 
 /// Returns the topology without storage nodes, disks, conditions, placement groups and moves.
-fn small_parts<S: Store>(store: &S, row: ClusterRow) -> Result<Topology, Error> {
+fn small_parts(store: &dyn Store, row: ClusterRow) -> Result<Topology, Error> {
     let pools: Vec<PoolRow> = all(store, &key::root::pools())?;
     let meta_nodes: Vec<MetaNodeRow> = all(store, &key::root::meta_nodes())?;
     Ok(Topology {
@@ -148,7 +148,7 @@ fn small_parts<S: Store>(store: &S, row: ClusterRow) -> Result<Topology, Error> 
 }
 
 /// Returns the work records whose names start with `prefix`. The limits of `WorkRecord` bound the reply.
-pub(super) fn work_records<S: Store>(store: &S, prefix: &str) -> Result<RootView, Error> {
+pub(super) fn work_records(store: &dyn Store, prefix: &str) -> Result<RootView, Error> {
     let first = key::root::work_records(prefix);
     let mut records = Vec::new();
     for (suffix, WorkRow(value)) in record::scan(store, &first, &first, usize::MAX)? {

@@ -22,13 +22,13 @@ const FIRST_PARTS_LEN: usize = 1024 * 1024;
 /// Generous estimate of the length of an encoded extent, in bytes.
 const EXTENT_LEN: usize = 512;
 
-pub(super) fn upload<S: Store>(store: &S, upload: &UploadKey) -> Result<DataView, Error> {
+pub(super) fn upload(store: &dyn Store, upload: &UploadKey) -> Result<DataView, Error> {
     open(store, upload).map(DataView::Upload)
 }
 
 /// Returns a page of an open upload's parts.
-pub(super) fn parts<S: Store>(
-    store: &S,
+pub(super) fn parts(
+    store: &dyn Store,
     upload: &UploadKey,
     after: u16,
     limit: u32,
@@ -62,8 +62,8 @@ pub(super) fn parts<S: Store>(
 
 /// Returns a page of a completed upload's parts or of an open upload's held source, with the location of their
 /// bytes.
-pub(super) fn part_contents<S: Store>(
-    store: &S,
+pub(super) fn part_contents(
+    store: &dyn Store,
     upload: &UploadKey,
     from: u16,
     limit: u32,
@@ -80,8 +80,8 @@ pub(super) fn part_contents<S: Store>(
 }
 
 /// Returns at most one page of the stored parts that have the requested bytes of a version.
-pub(super) fn first_parts<S: Store>(
-    store: &S,
+pub(super) fn first_parts(
+    store: &dyn Store,
     bucket: BucketId,
     version: &ObjectVersion,
     requested: RequestedBytes,
@@ -121,8 +121,8 @@ pub(super) fn first_parts<S: Store>(
     Ok(parts)
 }
 
-fn contents<S: Store>(
-    store: &S,
+fn contents(
+    store: &dyn Store,
     upload: &UploadKey,
     from: u16,
     limit: usize,
@@ -141,7 +141,7 @@ fn contents<S: Store>(
     Ok(parts)
 }
 
-fn open<S: Store>(store: &S, upload: &UploadKey) -> Result<UploadInfo, Error> {
+fn open(store: &dyn Store, upload: &UploadKey) -> Result<UploadInfo, Error> {
     bucket::check_exists(store, upload.bucket)?;
     match record::get(store, &key::data::upload(upload))? {
         Some(UploadRow::Open(info)) => Ok(info),
@@ -149,8 +149,8 @@ fn open<S: Store>(store: &S, upload: &UploadKey) -> Result<UploadInfo, Error> {
     }
 }
 
-fn stored_parts<S: Store>(
-    store: &S,
+fn stored_parts(
+    store: &dyn Store,
     upload: &UploadKey,
     from: u16,
     limit: usize,

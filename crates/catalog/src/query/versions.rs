@@ -13,7 +13,7 @@ use super::listing::{KeyFilter, MAX_PAGE_LEN, PageBuilder};
 use super::{bucket, check_limit};
 use crate::error::Error;
 use crate::record::object::{ObjectKeyRow, VersionRow};
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 use crate::{key, record};
 
 /// Length of the states of copies after which a page ends early, in bytes. The reply then stays below
@@ -21,7 +21,7 @@ use crate::{key, record};
 const MAX_COPIES_LEN: usize = 1 << 20;
 
 /// Returns a page of versions and delete markers.
-pub(super) fn versions<S: Store>(store: &S, query: &ListVersions) -> Result<DataView, Error> {
+pub(super) fn versions(store: &dyn Store, query: &ListVersions) -> Result<DataView, Error> {
     bucket::check_exists(store, query.bucket)?;
     let limit = check_limit(query.limit, 0, MAX_PAGE_LEN)?;
     let filter = KeyFilter {
@@ -95,8 +95,8 @@ impl NewestVersion {
 /// A version id contains the version's order, so the position can be computed even if the
 /// version no longer exists. The null version is the exception: its position is stored only in the key's
 /// `ObjectKeyRow`.
-fn start_after_version<S: Store>(
-    store: &S,
+fn start_after_version(
+    store: &dyn Store,
     query: &ListVersions,
     newest: &mut NewestVersion,
 ) -> Result<Vec<u8>, StoreError> {

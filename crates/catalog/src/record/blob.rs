@@ -133,7 +133,7 @@ impl BlobReferrer {
 
     /// Reads the version or part, and returns the digest of its blob. A dangling reference gets a digest that no
     /// disk has: it must not stop all replicas, and the census then finds it in the rows.
-    pub(crate) fn digest<S: Store>(&self, store: &S, blob: BlobId) -> Result<Digest, StoreError> {
+    pub(crate) fn digest(&self, store: &dyn Store, blob: BlobId) -> Result<Digest, StoreError> {
         let content = match self {
             Self::Version { bucket, key, order } => {
                 let row = super::get(store, &key::data::version(*bucket, key, *order))?;

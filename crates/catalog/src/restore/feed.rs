@@ -18,7 +18,7 @@ use crate::{key, record};
 ///
 /// # Errors
 /// The rows cannot be read.
-pub fn restore_feeds<T: Txn>(data: &mut T, now: Timestamp) -> Result<(), StoreError> {
+pub fn restore_feeds(data: &mut dyn Txn, now: Timestamp) -> Result<(), StoreError> {
     let mut shared = record::get(data, &key::feed::group())?.unwrap_or_default();
     shared.lease = None;
     shared.start = raised_to_micros(shared.start, now);
@@ -36,8 +36,8 @@ pub fn restore_feeds<T: Txn>(data: &mut T, now: Timestamp) -> Result<(), StoreEr
     Ok(())
 }
 
-fn renumber<T: Txn>(
-    data: &mut T,
+fn renumber(
+    data: &mut dyn Txn,
     id: FeedId,
     mut feed: FeedRow,
     now: Timestamp,

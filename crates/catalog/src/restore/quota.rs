@@ -17,11 +17,11 @@ use crate::store::{Store, StoreError, Txn};
 use crate::{key, record};
 
 /// Invalidates the reservations of all ledgers. `raised` moves a counter beyond the lost history.
-pub(super) fn restore_ledgers<T: Txn>(
-    root: &mut T,
+pub(super) fn restore_ledgers(
+    root: &mut dyn Txn,
     raised: impl Fn(u64) -> u64,
 ) -> Result<(), StoreError> {
-    for mut ledger in record::all::<_, QuotaLedger>(root, &[LEDGERS])? {
+    for mut ledger in record::all::<QuotaLedger>(root, &[LEDGERS])? {
         ledger.revision = Epoch::new(raised(ledger.revision.get()));
         ledger.needs_count = ledger.quota.limits_usage();
         put(root, key::quota::ledger(ledger.owner.as_str()), &ledger);
@@ -37,12 +37,12 @@ pub(super) fn restore_ledgers<T: Txn>(
 ///
 /// # Errors
 /// The rows cannot be read.
-pub fn restore_shares<T: Txn, S: Store>(
-    data: &mut T,
+pub fn restore_shares(
+    data: &mut dyn Txn,
     group: GroupId,
-    root: &S,
+    root: &dyn Store,
 ) -> Result<(), StoreError> {
-    for (owner, _) in all::<_, Share>(data, &[SHARES])? {
+    for (owner, _) in all::<Share>(data, &[SHARES])? {
         data.delete([vec![SHARES], owner].concat());
     }
     let mut shares = BTreeMap::<_, Share>::new();

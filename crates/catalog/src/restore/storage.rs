@@ -17,7 +17,7 @@ use crate::store::{StoreError, Txn};
 ///
 /// # Errors
 /// The rows cannot be read, or contain no cluster.
-pub fn forget_storage<T: Txn>(txn: &mut T, data_groups: u16) -> Result<(), StoreError> {
+pub fn forget_storage(txn: &mut dyn Txn, data_groups: u16) -> Result<(), StoreError> {
     let cluster = record::get(txn, &key::root::cluster())?;
     let mut cluster = cluster.ok_or(StoreError::Inconsistent {
         reason: "the root group has no cluster",
@@ -28,16 +28,16 @@ pub fn forget_storage<T: Txn>(txn: &mut T, data_groups: u16) -> Result<(), Store
     cluster.founding = None;
     cluster.info.data_group_count = data_groups;
     put(txn, key::root::cluster(), &cluster);
-    clear::<_, MemberMove>(txn, &key::root::moves())?;
-    clear::<_, PlacementGroupRow>(txn, &key::root::placement_groups())?;
-    clear::<_, PoolRow>(txn, &key::root::pools())?;
-    clear::<_, DiskCondition>(txn, &key::root::disk_conditions())?;
-    clear::<_, DiskRow>(txn, &key::root::disks())?;
-    clear::<_, NodeRow>(txn, &key::root::nodes())
+    clear::<MemberMove>(txn, &key::root::moves())?;
+    clear::<PlacementGroupRow>(txn, &key::root::placement_groups())?;
+    clear::<PoolRow>(txn, &key::root::pools())?;
+    clear::<DiskCondition>(txn, &key::root::disk_conditions())?;
+    clear::<DiskRow>(txn, &key::root::disks())?;
+    clear::<NodeRow>(txn, &key::root::nodes())
 }
 
-fn clear<T: Txn, R: Record>(txn: &mut T, table: &[u8]) -> Result<(), StoreError> {
-    for (suffix, _) in all::<_, R>(txn, table)? {
+fn clear<R: Record>(txn: &mut dyn Txn, table: &[u8]) -> Result<(), StoreError> {
+    for (suffix, _) in all::<R>(txn, table)? {
         txn.delete([table, &suffix].concat());
     }
     Ok(())

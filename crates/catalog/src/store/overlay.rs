@@ -7,7 +7,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use super::{Cursor, Store, StoreError, Txn};
+use super::{BoxedCursor, Cursor, Store, StoreError, Txn};
 
 /// Writes of an overlay by key; `None` deletes the key.
 pub type Writes = BTreeMap<Vec<u8>, Option<Bytes>>;
@@ -16,15 +16,14 @@ pub type Writes = BTreeMap<Vec<u8>, Option<Bytes>>;
 ///
 /// Cost: a point read needs one look-up in the pending writes, and one in the store if the key is not among
 /// them.
-#[derive(Debug)]
-pub struct Overlay<'a, S> {
-    store: &'a S,
+pub struct Overlay<'a> {
+    store: &'a dyn Store,
     writes: Writes,
 }
 
-impl<'a, S: Store> Overlay<'a, S> {
+impl<'a> Overlay<'a> {
     /// Creates an overlay without writes.
-    pub fn new(store: &'a S) -> Self {
+    pub fn new(store: &'a dyn Store) -> Self {
         Self {
             store,
             writes: Writes::new(),
@@ -52,12 +51,7 @@ impl<'a, S: Store> Overlay<'a, S> {
     }
 }
 
-impl<S: Store> Store for Overlay<'_, S> {
-    type Cursor<'c>
-        = OverlayCursor<'c, S::Cursor<'c>>
-    where
-        Self: 'c;
-
+impl Store for Overlay<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         match self.writes.get(key) {
             Some(written) => Ok(written.clone()),
@@ -65,28 +59,28 @@ impl<S: Store> Store for Overlay<'_, S> {
         }
     }
 
-    fn cursor(&self) -> Self::Cursor<'_> {
-        OverlayCursor {
+    fn cursor(&self) -> BoxedCursor<'_> {
+        Box::new(OverlayCursor {
             stored: self.store.cursor(),
             writes: &self.writes,
             written: None,
             position: Position::End,
             end: None,
-        }
+        })
     }
 
-    fn cursor_before(&self, end: &[u8]) -> Self::Cursor<'_> {
-        OverlayCursor {
+    fn cursor_before(&self, end: &[u8]) -> BoxedCursor<'_> {
+        Box::new(OverlayCursor {
             stored: self.store.cursor_before(end),
             writes: &self.writes,
             written: None,
             position: Position::End,
             end: Some(end.to_vec()),
-        }
+        })
     }
 }
 
-impl<S: Store> Txn for Overlay<'_, S> {
+impl Txn for Overlay<'_> {
     fn put(&mut self, key: Vec<u8>, value: Bytes) {
         self.writes.insert(key, Some(value));
     }
@@ -97,9 +91,8 @@ impl<S: Store> Txn for Overlay<'_, S> {
 }
 
 /// Cursor that merges the rows of a store with an overlay's pending writes.
-#[derive(Debug)]
-pub struct OverlayCursor<'a, C> {
-    stored: C,
+struct OverlayCursor<'a> {
+    stored: BoxedCursor<'a>,
     writes: &'a Writes,
     written: Option<Peekable<Range<'a, Vec<u8>, Option<Bytes>>>>,
     position: Position<'a>,
@@ -122,7 +115,7 @@ enum Position<'a> {
     End,
 }
 
-impl<C: Cursor> OverlayCursor<'_, C> {
+impl OverlayCursor<'_> {
     /// Moves to whichever has the smaller key: the next pending write or the next stored row. Skips deleted
     /// rows.
     fn select_row(&mut self) -> Result<(), StoreError> {
@@ -165,7 +158,7 @@ impl<C: Cursor> OverlayCursor<'_, C> {
     }
 }
 
-impl<C: Cursor> Cursor for OverlayCursor<'_, C> {
+impl Cursor for OverlayCursor<'_> {
     fn seek(&mut self, key: &[u8]) -> Result<(), StoreError> {
         self.stored.seek(key)?;
         let from: (Bound<&[u8]>, Bound<&[u8]>) = (Bound::Included(key), Bound::Unbounded);

@@ -1,7 +1,7 @@
 //! Number of reads that queries and commands need, and the effect of read errors on commands.
 
 use bytes::Bytes;
-use cairn_catalog::{Cursor, Overlay, Store, StoreError, Txn, apply};
+use cairn_catalog::{BoxedCursor, Cursor, Overlay, Store, StoreError, Txn, apply};
 use cairn_testkit::{BTreeStore, ReadCounts};
 use cairn_types::namespace::data::{ListObjects, ListUploads, ListVersions};
 use cairn_types::namespace::{DataMutation, DataQuery, DataView, Mutation, Query, View};
@@ -119,28 +119,26 @@ impl FailingStore {
     }
 }
 
-struct FailingCursor<'a, C> {
+struct FailingCursor<'a> {
     store: &'a FailingStore,
-    cursor: C,
+    cursor: BoxedCursor<'a>,
 }
 
 impl Store for FailingStore {
-    type Cursor<'a> = FailingCursor<'a, <BTreeStore as Store>::Cursor<'a>>;
-
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.read()?;
         self.store.get(key)
     }
 
-    fn cursor(&self) -> Self::Cursor<'_> {
-        FailingCursor {
+    fn cursor(&self) -> BoxedCursor<'_> {
+        Box::new(FailingCursor {
             store: self,
             cursor: self.store.cursor(),
-        }
+        })
     }
 }
 
-impl<C: Cursor> Cursor for FailingCursor<'_, C> {
+impl Cursor for FailingCursor<'_> {
     fn seek(&mut self, key: &[u8]) -> Result<(), StoreError> {
         self.store.read()?;
         self.cursor.seek(key)
@@ -203,32 +201,27 @@ struct BudgetStore<'a> {
     moves: usize,
 }
 
-struct BudgetCursor<C> {
+struct BudgetCursor<'a> {
     /// `None` once the budget is used up.
-    cursor: Option<C>,
+    cursor: Option<BoxedCursor<'a>>,
     moves_left: usize,
 }
 
 impl Store for BudgetStore<'_> {
-    type Cursor<'c>
-        = BudgetCursor<<BTreeStore as Store>::Cursor<'c>>
-    where
-        Self: 'c;
-
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.store.get(key)
     }
 
-    fn cursor(&self) -> Self::Cursor<'_> {
-        BudgetCursor {
+    fn cursor(&self) -> BoxedCursor<'_> {
+        Box::new(BudgetCursor {
             cursor: Some(self.store.cursor()),
             moves_left: self.moves,
-        }
+        })
     }
 }
 
-impl<C> BudgetCursor<C> {
-    fn spend(&mut self) -> Result<&mut C, StoreError> {
+impl<'a> BudgetCursor<'a> {
+    fn spend(&mut self) -> Result<&mut BoxedCursor<'a>, StoreError> {
         match self.moves_left.checked_sub(1) {
             Some(left) => self.moves_left = left,
             None => self.cursor = None,
@@ -240,7 +233,7 @@ impl<C> BudgetCursor<C> {
     }
 }
 
-impl<C: Cursor> Cursor for BudgetCursor<C> {
+impl Cursor for BudgetCursor<'_> {
     fn seek(&mut self, key: &[u8]) -> Result<(), StoreError> {
         self.spend()?.seek(key)
     }

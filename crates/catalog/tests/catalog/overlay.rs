@@ -2,13 +2,13 @@
 //! writes.
 
 use bytes::Bytes;
-use cairn_catalog::{Cursor, Overlay, Store, Txn};
+use cairn_catalog::{BoxedCursor, Overlay, Store, Txn};
 use cairn_testkit::BTreeStore;
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::any;
 use proptest::proptest;
 
-fn rows_from<C: Cursor>(mut cursor: C, from: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
+fn rows_from(mut cursor: BoxedCursor<'_>, from: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut rows = Vec::new();
     cursor.seek(from).unwrap();
     while let Some((key, value)) = cursor.current() {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-use cairn_catalog::{Cursor, Store, StoreError, group_founding};
+use cairn_catalog::{Store, StoreError, group_founding};
 use cairn_runtime::error_chain;
 use cairn_runtime::metrics::Counter;
 use cairn_types::id::NodeId;

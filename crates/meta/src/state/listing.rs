@@ -5,7 +5,7 @@
 //! the keys before that position, and first searches one stretch of the table files for a row.
 
 use bytes::Bytes;
-use cairn_catalog::{Cursor, Store, StoreError};
+use cairn_catalog::{BoxedCursor, Cursor, Store, StoreError};
 use rocksdb::{ReadOptions, WriteBatch};
 
 use super::tables::{TableCursor, TableView, Tables};
@@ -83,32 +83,27 @@ impl<'a> ListingView<'a> {
 }
 
 impl Store for ListingView<'_> {
-    type Cursor<'c>
-        = ListingCursor<'c>
-    where
-        Self: 'c;
-
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.view.get(key)
     }
 
-    fn cursor(&self) -> ListingCursor<'_> {
+    fn cursor(&self) -> BoxedCursor<'_> {
         self.cursor_before(&[u8::MAX])
     }
 
-    fn cursor_before(&self, end: &[u8]) -> ListingCursor<'_> {
+    fn cursor_before(&self, end: &[u8]) -> BoxedCursor<'_> {
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(end);
         // This limits a single move. RocksDB also counts the value that a deletion hides.
         options.set_max_skippable_internal_keys(2 * BUDGET);
-        ListingCursor {
+        Box::new(ListingCursor {
             listing: self,
             rows: self.view.cursor_with(options),
             end: end.to_vec(),
             position: Vec::new(),
             deleted: None,
             is_stopped: false,
-        }
+        })
     }
 }
 

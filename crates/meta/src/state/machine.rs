@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use cairn_catalog::{Overlay, Store, Txn, Writes};
+use cairn_catalog::{Overlay, Txn, Writes};
 use cairn_runtime::metrics::{Counter, Histogram, Timer};
 use cairn_schema::decode_command;
 use cairn_types::id::GroupId;
@@ -187,9 +187,9 @@ impl StateMachine {
     }
 
     /// Applies an entry to `overlay`, and advances `applied`. `command` is the entry's command, if already decoded.
-    fn apply_entry<S: Store>(
+    fn apply_entry(
         &self,
-        overlay: &mut Overlay<'_, S>,
+        overlay: &mut Overlay<'_>,
         (entry, responder): &EntryItem,
         command: Option<Command>,
         applied: &mut Applied,
@@ -229,7 +229,7 @@ impl StateMachine {
 
     fn execute(
         &self,
-        txn: &mut impl Txn,
+        txn: &mut dyn Txn,
         Proposal(bytes): &Proposal,
         command: Option<Command>,
     ) -> io::Result<Answer> {
@@ -269,7 +269,7 @@ impl StateMachine {
 }
 
 /// Makes the same changes in `txn`.
-fn copy_writes(writes: &Writes, txn: &mut impl Txn) {
+fn copy_writes(writes: &Writes, txn: &mut dyn Txn) {
     for (key, value) in writes {
         match value {
             Some(value) => txn.put(key.clone(), value.clone()),

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_catalog::{Cursor, Store, StoreError};
+use cairn_catalog::{BoxedCursor, Store, StoreError};
 use rocksdb::{BoundColumnFamily, ReadOptions, SnapshotWithThreadMode};
 
 use super::snapshot::{BATCH_LEN, locate};
@@ -79,24 +79,19 @@ impl PinnedView<'_> {
 }
 
 impl Store for PinnedView<'_> {
-    type Cursor<'c>
-        = TableCursor<'c>
-    where
-        Self: 'c;
-
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let value = self.snapshot.get_cf_opt(self.family, key, uncached());
         Ok(value.map_err(failed)?.map(Bytes::from))
     }
 
-    fn cursor(&self) -> TableCursor<'_> {
-        self.cursor_with(uncached())
+    fn cursor(&self) -> BoxedCursor<'_> {
+        Box::new(self.cursor_with(uncached()))
     }
 
-    fn cursor_before(&self, end: &[u8]) -> TableCursor<'_> {
+    fn cursor_before(&self, end: &[u8]) -> BoxedCursor<'_> {
         let mut options = uncached();
         options.set_iterate_upper_bound(end);
-        self.cursor_with(options)
+        Box::new(self.cursor_with(options))
     }
 }
 

@@ -98,10 +98,7 @@ impl Preparation {
     }
 
     /// Returns the command of the next entry if it has been decoded, and adds its rows to `cache`. Blocks.
-    pub(super) fn next_command<S>(
-        &mut self,
-        cache: &RowCache<'_, S>,
-    ) -> io::Result<Option<Command>> {
+    pub(super) fn next_command(&mut self, cache: &RowCache<'_>) -> io::Result<Option<Command>> {
         if self.ready.len() == 0
             && let Some(pending) = self.pending.pop_front()
         {

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use cairn_catalog::{Store, StoreError};
+use cairn_catalog::{BoxedCursor, Store, StoreError};
 
 /// Memory that a row needs beside its key and value, in bytes.
 const ROW_OVERHEAD_LEN: usize = 64;
@@ -16,15 +16,15 @@ pub(super) type CachedRows = HashMap<Vec<u8>, Option<Bytes>>;
 ///
 /// It does not notice writes to the tables. So every row that was written since the first of its rows was read must be
 /// hidden by an overlay.
-pub(super) struct RowCache<'a, S> {
-    store: &'a S,
+pub(super) struct RowCache<'a> {
+    store: &'a dyn Store,
     rows: RefCell<CachedRows>,
     room_len: Cell<usize>,
 }
 
-impl<'a, S> RowCache<'a, S> {
+impl<'a> RowCache<'a> {
     /// Creates a cache that keeps up to `room_len` bytes of the rows that it reads.
-    pub(super) fn new(store: &'a S, room_len: usize) -> Self {
+    pub(super) fn new(store: &'a dyn Store, room_len: usize) -> Self {
         Self {
             store,
             rows: RefCell::default(),
@@ -46,12 +46,7 @@ impl<'a, S> RowCache<'a, S> {
     }
 }
 
-impl<S: Store> Store for RowCache<'_, S> {
-    type Cursor<'c>
-        = S::Cursor<'c>
-    where
-        Self: 'c;
-
+impl Store for RowCache<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         if let Some(value) = self.rows.borrow().get(key) {
             return Ok(value.clone());
@@ -65,11 +60,11 @@ impl<S: Store> Store for RowCache<'_, S> {
         Ok(value)
     }
 
-    fn cursor(&self) -> Self::Cursor<'_> {
+    fn cursor(&self) -> BoxedCursor<'_> {
         self.store.cursor()
     }
 
-    fn cursor_before(&self, end: &[u8]) -> Self::Cursor<'_> {
+    fn cursor_before(&self, end: &[u8]) -> BoxedCursor<'_> {
         self.store.cursor_before(end)
     }
 }

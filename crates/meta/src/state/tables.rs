@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use cairn_catalog::{Cursor, Store, StoreError, Writes};
+use cairn_catalog::{BoxedCursor, Cursor, Store, StoreError, Writes};
 use cairn_runtime::metrics::Counter;
 use cairn_runtime::{Mutex, RwLock};
 use rocksdb::{
@@ -325,11 +325,6 @@ impl<'a> TableCursor<'a> {
 }
 
 impl Store for TableView<'_> {
-    type Cursor<'c>
-        = TableCursor<'c>
-    where
-        Self: 'c;
-
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         if let Some(reads) = self.reads {
             reads.gets.inc();
@@ -338,14 +333,14 @@ impl Store for TableView<'_> {
         Ok(value.map_err(failed)?.map(Bytes::from))
     }
 
-    fn cursor(&self) -> TableCursor<'_> {
-        self.cursor_with(ReadOptions::default())
+    fn cursor(&self) -> BoxedCursor<'_> {
+        Box::new(self.cursor_with(ReadOptions::default()))
     }
 
-    fn cursor_before(&self, end: &[u8]) -> TableCursor<'_> {
+    fn cursor_before(&self, end: &[u8]) -> BoxedCursor<'_> {
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(end);
-        self.cursor_with(options)
+        Box::new(self.cursor_with(options))
     }
 }
 

@@ -2,7 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_catalog::{Cursor, Store};
+use cairn_catalog::Store;
 use cairn_schema::encode_command;
 use cairn_types::id::{BucketId, RequestId};
 use cairn_types::name::{BucketName, ObjectKey};

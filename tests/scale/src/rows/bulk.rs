@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
-use cairn_catalog::{APPLY_VERSION, Cursor, Overlay, OverlayCursor, Store, StoreError, Txn};
+use cairn_catalog::{APPLY_VERSION, BoxedCursor, Cursor, Overlay, Store, StoreError, Txn};
 use cairn_erasure::ShardRoot;
 use cairn_types::id::{BlobId, BucketId, GroupId, RequestId};
 use cairn_types::name::ObjectKey;
@@ -68,7 +68,7 @@ struct Plan {
 /// Tables in which the rows of objects can be written but not read, which is enough for new keys. Request ids are
 /// dropped, as if they had expired.
 struct BulkTables {
-    others: Overlay<'static, NoRows>,
+    others: Overlay<'static>,
     batch: Batch,
 }
 
@@ -302,13 +302,11 @@ impl Plan {
 }
 
 impl Store for BulkTables {
-    type Cursor<'a> = OverlayCursor<'a, NoRows>;
-
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.others.get(key)
     }
 
-    fn cursor(&self) -> Self::Cursor<'_> {
+    fn cursor(&self) -> BoxedCursor<'_> {
         self.others.cursor()
     }
 }
@@ -330,14 +328,12 @@ impl Txn for BulkTables {
 }
 
 impl Store for NoRows {
-    type Cursor<'a> = Self;
-
     fn get(&self, _: &[u8]) -> Result<Option<Bytes>, StoreError> {
         Ok(None)
     }
 
-    fn cursor(&self) -> Self {
-        Self
+    fn cursor(&self) -> BoxedCursor<'_> {
+        Box::new(Self)
     }
 }
 

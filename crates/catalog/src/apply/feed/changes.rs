@@ -9,7 +9,7 @@ use super::entries::Feed;
 use crate::apply::context::CommandContext;
 use crate::record::bucket::BucketRow;
 use crate::record::object::VersionRow;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
 /// Source of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,9 +56,9 @@ impl Recorder {
     /// number is noted in `version`, so the caller must write that row afterwards.
     ///
     /// Cost: one point read and two writes; nothing while the feed is off.
-    pub(in crate::apply) fn record<S: Store>(
+    pub(in crate::apply) fn record(
         self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         kind: ChangeKind,
         key: &ObjectKey,
         order: Order,

@@ -6,7 +6,7 @@ use cairn_types::time::Timestamp;
 use super::consumers;
 use super::entries::Feed;
 use crate::apply::context::CommandContext;
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 use crate::{key, record};
 
 /// Number of rows that the seeks for one feed count as.
@@ -15,8 +15,8 @@ const VISIT_COST: usize = 16;
 /// Deletes about `limit` rows of due feeds, and removes the draining consumers whose deadline has passed.
 ///
 /// Cost: no read unless a feed is due.
-pub(in crate::apply) fn run<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(in crate::apply) fn run(
+    context: &mut CommandContext<'_>,
     limit: usize,
 ) -> Result<(), StoreError> {
     let now = context.clock();
@@ -39,8 +39,8 @@ pub(in crate::apply) fn run<S: Store>(
 }
 
 /// Returns the feed that is due first. The search starts at `from`, after the rows that earlier cleanups deleted.
-fn first_due<S: Store>(
-    store: &S,
+fn first_due(
+    store: &dyn Store,
     from: Timestamp,
 ) -> Result<Option<(Timestamp, FeedId)>, StoreError> {
     let cursor = record::table_cursor_at(store, &key::feed::due_at(from))?;

@@ -19,7 +19,7 @@ use crate::key;
 use crate::query::feed::{consumer_rows, feed_row};
 use crate::record::bucket::BucketRow;
 use crate::record::feed::{ConsumerRow, ConsumerSummary, Drain, PeriodsRow};
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
 /// Maximum number of consumers of a feed, including draining ones. Saving a cursor reads them all.
 const MAX_CONSUMERS: usize = 256;
@@ -30,8 +30,8 @@ const MAX_STATE_LEN: usize = 64 * 1024;
 const MAX_FAILURE_LEN: usize = 1024;
 
 /// Replaces the consumers that belong to a kind of document.
-pub(in crate::apply) fn subscribe<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(in crate::apply) fn subscribe(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     document: DocumentKind,
     subscriptions: &[Subscription],
@@ -63,8 +63,8 @@ pub(in crate::apply) fn subscribe<S: Store>(
 }
 
 /// Lets the consumers of a bucket that was just deleted finish their entries.
-pub(in crate::apply) fn drain_all<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(in crate::apply) fn drain_all(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
 ) -> Result<(), StoreError> {
     for feed in feeds_of(context, bucket)? {
@@ -77,8 +77,8 @@ pub(in crate::apply) fn drain_all<S: Store>(
 }
 
 /// Removes the consumers of a bucket that is being purged, whatever their backlog.
-pub(in crate::apply) fn remove_all<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(in crate::apply) fn remove_all(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
 ) -> Result<(), StoreError> {
     let mut feeds = feeds_of(context, bucket)?.into_iter();
@@ -86,8 +86,8 @@ pub(in crate::apply) fn remove_all<S: Store>(
 }
 
 /// Removes the draining consumers whose deadline has passed, and settles the feed.
-pub(super) fn remove_overdue<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn remove_overdue(
+    context: &mut CommandContext<'_>,
     feed: FeedId,
 ) -> Result<(), StoreError> {
     let now = context.clock();
@@ -97,8 +97,8 @@ pub(super) fn remove_overdue<S: Store>(
 }
 
 /// Replaces the progress of a consumer that still has `revision`, and returns the new revision.
-pub(super) fn save<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn save(
+    context: &mut CommandContext<'_>,
     id: &ConsumerId,
     revision: u64,
     progress: &Progress,
@@ -122,8 +122,8 @@ pub(super) fn save<S: Store>(
 
 /// Updates the rows of a feed and of its bucket after a change of the consumers, the limits or the bucket's
 /// existence. Writes nothing for a feed that was never on and stays off.
-pub(in crate::apply) fn settle<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(in crate::apply) fn settle(
+    context: &mut CommandContext<'_>,
     id: FeedId,
 ) -> Result<(), StoreError> {
     let bucket = context.get(&key::data::bucket(id.bucket))?;
@@ -161,8 +161,8 @@ pub(in crate::apply) fn settle<S: Store>(
 }
 
 /// Creates a consumer at the head of its feed, or gives it new rules from there on.
-fn configure<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn configure(
+    context: &mut CommandContext<'_>,
     id: &ConsumerId,
     rules: &Bytes,
 ) -> Result<(), Error> {
@@ -202,8 +202,8 @@ fn configure<S: Store>(
     Ok(())
 }
 
-fn start_draining<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn start_draining(
+    context: &mut CommandContext<'_>,
     id: &ConsumerId,
     mut row: ConsumerRow,
 ) -> Result<(), StoreError> {
@@ -220,11 +220,7 @@ fn start_draining<S: Store>(
 }
 
 /// Stores a consumer with a new revision, which it returns. Removes a consumer that has finished draining.
-fn write<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    id: &ConsumerId,
-    mut row: ConsumerRow,
-) -> u64 {
+fn write(context: &mut CommandContext<'_>, id: &ConsumerId, mut row: ConsumerRow) -> u64 {
     row.revision = next_stamp(context);
     match row.drain {
         Some(drain) if row.progress.cursor.sequence >= drain.end.sequence => remove(context, id),
@@ -233,8 +229,8 @@ fn write<S: Store>(
     row.revision
 }
 
-fn remove_if<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn remove_if(
+    context: &mut CommandContext<'_>,
     feed: FeedId,
     is_selected: impl Fn(&ConsumerRow) -> bool,
 ) -> Result<(), StoreError> {
@@ -246,7 +242,7 @@ fn remove_if<S: Store>(
     settle(context, feed)
 }
 
-fn remove<S: Store>(context: &mut CommandContext<'_, S>, id: &ConsumerId) {
+fn remove(context: &mut CommandContext<'_>, id: &ConsumerId) {
     context.delete(key::feed::consumer(id));
     context.delete(key::feed::periods(id));
     next_stamp(context);
@@ -271,10 +267,7 @@ fn document_of(kind: ConsumerKind) -> DocumentKind {
 }
 
 /// Returns the feeds of a bucket that have ever been on.
-fn feeds_of<S: Store>(
-    context: &CommandContext<'_, S>,
-    bucket: BucketId,
-) -> Result<Vec<FeedId>, StoreError> {
+fn feeds_of(context: &CommandContext<'_>, bucket: BucketId) -> Result<Vec<FeedId>, StoreError> {
     let mut feeds = Vec::new();
     for stream in [Stream::Changes, Stream::Requests] {
         let id = FeedId { bucket, stream };

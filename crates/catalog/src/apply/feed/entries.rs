@@ -31,10 +31,7 @@ pub(super) struct Feed {
 }
 
 impl Feed {
-    pub(super) fn read<S: Store>(
-        context: &CommandContext<'_, S>,
-        id: FeedId,
-    ) -> Result<Self, StoreError> {
+    pub(super) fn read(context: &CommandContext<'_>, id: FeedId) -> Result<Self, StoreError> {
         let row = feed_row(context.rows(), id)?;
         Ok(Self {
             id,
@@ -47,9 +44,9 @@ impl Feed {
     ///
     /// A feed that is switched on again skips a sequence number. All earlier positions are then before its tail,
     /// so no reader overlooks that changes went unrecorded.
-    pub(super) fn set_limits<S: Store>(
+    pub(super) fn set_limits(
         &mut self,
-        context: &CommandContext<'_, S>,
+        context: &CommandContext<'_>,
         limits: Option<FeedLimits>,
     ) -> Result<(), StoreError> {
         let row = &mut self.row;
@@ -69,9 +66,9 @@ impl Feed {
     }
 
     /// Adds an entry to a feed that is on, and returns its sequence number.
-    pub(super) fn push<S: Store>(
+    pub(super) fn push(
         &mut self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         payload: Payload,
     ) -> Result<u64, StoreError> {
         let row = &mut self.row;
@@ -99,9 +96,9 @@ impl Feed {
 
     /// Deletes rows that are no longer needed, and deducts their number from `budget`. Also takes the feed out of
     /// the table of due feeds, so that [`Feed::write`] gives it a new place.
-    pub(super) fn trim<S: Store>(
+    pub(super) fn trim(
         &mut self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         budget: &mut usize,
     ) -> Result<(), StoreError> {
         self.row.due = None;
@@ -117,9 +114,9 @@ impl Feed {
     }
 
     /// Trims the feed once as if its limit were `max_bytes`.
-    pub(super) fn shorten<S: Store>(
+    pub(super) fn shorten(
         &mut self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         max_bytes: u64,
     ) -> Result<(), StoreError> {
         let Some(limits) = self.row.limits else {
@@ -136,7 +133,7 @@ impl Feed {
     }
 
     /// Stores the row, and updates the tables of due and of pending feeds. Writes only what has changed.
-    pub(super) fn write<S: Store>(mut self, context: &mut CommandContext<'_, S>) {
+    pub(super) fn write(mut self, context: &mut CommandContext<'_>) {
         let next = self.next_cleanup(context.clock());
         self.row.due = self.row.due.into_iter().chain(next).min();
         self.update_indexes(context);
@@ -146,13 +143,13 @@ impl Feed {
     }
 
     /// Deletes a feed that has no other rows left.
-    pub(super) fn delete<S: Store>(mut self, context: &mut CommandContext<'_, S>) {
+    pub(super) fn delete(mut self, context: &mut CommandContext<'_>) {
         self.row = FeedRow::default();
         self.update_indexes(context);
         context.delete(key::feed::feed(self.id));
     }
 
-    fn update_indexes<S: Store>(&self, context: &mut CommandContext<'_, S>) {
+    fn update_indexes(&self, context: &mut CommandContext<'_>) {
         if self.row.due != self.stored.due {
             if let Some(due) = self.stored.due {
                 context.delete(key::feed::due(due, self.id));
@@ -196,10 +193,7 @@ impl Feed {
     }
 
     /// Reads the oldest entry, and removes it if its exact time permits that. Returns its stored length.
-    fn remove_oldest<S: Store>(
-        &mut self,
-        context: &mut CommandContext<'_, S>,
-    ) -> Result<usize, StoreError> {
+    fn remove_oldest(&mut self, context: &mut CommandContext<'_>) -> Result<usize, StoreError> {
         let sequence = self.row.tail.sequence + 1;
         let row_key = key::feed::entry(self.id, self.row.index_of(sequence)).into_bytes();
         let value = context.rows().get(&row_key)?.ok_or(MISSING_ENTRY)?;
@@ -218,7 +212,7 @@ impl Feed {
     }
 
     /// Deletes the oldest of the dropped rows, so that the remaining rows stay contiguous.
-    fn delete_first_row<S: Store>(&mut self, context: &mut CommandContext<'_, S>) {
+    fn delete_first_row(&mut self, context: &mut CommandContext<'_>) {
         self.row.dropped -= 1;
         let index = self.row.index_of(self.row.tail.sequence) - self.row.dropped;
         context.delete(key::feed::entry(self.id, index));

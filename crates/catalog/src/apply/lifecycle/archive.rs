@@ -23,12 +23,12 @@ use crate::apply::{blob, upload};
 use crate::error::Error;
 use crate::record::blob::BlobReferrer;
 use crate::record::object::{CurrentObjectRow, ObjectRow, VersionRow};
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 use crate::{key, query};
 
 /// Starts a restore, or sets the end of a finished one. Returns the previous state.
-pub(super) fn request_restore<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn request_restore(
+    context: &mut CommandContext<'_>,
     target: &VersionTarget,
     days: u32,
     until: Timestamp,
@@ -66,8 +66,8 @@ pub(super) struct StoredObject<'a> {
 }
 
 impl<'a> StoredObject<'a> {
-    pub(super) fn find<S: Store>(
-        context: &CommandContext<'_, S>,
+    pub(super) fn find(
+        context: &CommandContext<'_>,
         bucket: BucketId,
         key: &'a ObjectKey,
         id: VersionId,
@@ -89,9 +89,9 @@ impl<'a> StoredObject<'a> {
     }
 
     /// Changes the class, also in the row that listings of objects read.
-    pub(super) fn set_class<S: Store>(
+    pub(super) fn set_class(
         mut self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         class: StorageClass,
     ) -> Result<(), StoreError> {
         let before = mem::replace(&mut self.row.headers.storage_class, class);
@@ -108,9 +108,9 @@ impl<'a> StoredObject<'a> {
     }
 
     /// Replaces the bodies by a reserved copy, unless the version is archived already.
-    pub(super) fn archive<S: Store>(
+    pub(super) fn archive(
         mut self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         class: StorageClass,
         copy: u128,
         digest: [u8; 32],
@@ -132,11 +132,7 @@ impl<'a> StoredObject<'a> {
     }
 
     /// Makes `attempt` the only one that may continue an ongoing restore.
-    pub(super) fn begin_restore<S: Store>(
-        mut self,
-        context: &mut CommandContext<'_, S>,
-        attempt: u64,
-    ) -> bool {
+    pub(super) fn begin_restore(mut self, context: &mut CommandContext<'_>, attempt: u64) -> bool {
         let is_ongoing = matches!(self.row.restore_state(), Some(RestoreState::Ongoing { .. }));
         if !is_ongoing || attempt == 0 {
             return false;
@@ -147,9 +143,9 @@ impl<'a> StoredObject<'a> {
     }
 
     /// Stores the body of the version, or of its part `number`, and frees the previous content of that body.
-    pub(super) fn restore_body<S: Store>(
+    pub(super) fn restore_body(
         mut self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         attempt: u64,
         number: u16,
         body: &Content,
@@ -185,9 +181,9 @@ impl<'a> StoredObject<'a> {
     }
 
     /// Makes the version readable, if `attempt` is the latest one and all bodies are back.
-    pub(super) fn finish_restore<S: Store>(
+    pub(super) fn finish_restore(
         self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         attempt: u64,
         until: Timestamp,
     ) -> Result<bool, StoreError> {
@@ -203,9 +199,9 @@ impl<'a> StoredObject<'a> {
     }
 
     /// Frees the bodies of a restored version whose temporary copy has expired.
-    pub(super) fn end_restore<S: Store>(
+    pub(super) fn end_restore(
         mut self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
     ) -> Result<bool, StoreError> {
         match self.row.restore_state() {
             Some(RestoreState::Restored { until }) if until <= context.clock() => {
@@ -245,10 +241,7 @@ impl<'a> StoredObject<'a> {
         })
     }
 
-    fn has_all_bodies<S: Store>(
-        &self,
-        context: &CommandContext<'_, S>,
-    ) -> Result<bool, StoreError> {
+    fn has_all_bodies(&self, context: &CommandContext<'_>) -> Result<bool, StoreError> {
         let Some(upload) = self.upload() else {
             return Ok(self.row.content != Content::Archived);
         };
@@ -259,10 +252,7 @@ impl<'a> StoredObject<'a> {
     }
 
     /// Marks all bodies as archived and frees their blobs. The caller writes the version's row.
-    fn free_bodies<S: Store>(
-        &mut self,
-        context: &mut CommandContext<'_, S>,
-    ) -> Result<(), StoreError> {
+    fn free_bodies(&mut self, context: &mut CommandContext<'_>) -> Result<(), StoreError> {
         let Some(upload) = self.upload() else {
             let body = mem::replace(&mut self.row.content, Content::Archived);
             return blob::free_replaced(context, &self.referrer(), extents(&body));
@@ -277,9 +267,9 @@ impl<'a> StoredObject<'a> {
     }
 
     /// Changes the state of an archived version, which ends any attempt to restore it.
-    fn set_restore_state<S: Store>(
+    fn set_restore_state(
         mut self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         state: RestoreState,
         kind: ChangeKind,
     ) -> Result<(), StoreError> {
@@ -290,9 +280,9 @@ impl<'a> StoredObject<'a> {
         self.record_and_write(context, kind)
     }
 
-    fn record_and_write<S: Store>(
+    fn record_and_write(
         self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         kind: ChangeKind,
     ) -> Result<(), StoreError> {
         let bucket = self.bucket;
@@ -307,7 +297,7 @@ impl<'a> StoredObject<'a> {
         Ok(())
     }
 
-    fn write<S: Store>(self, context: &mut CommandContext<'_, S>) {
+    fn write(self, context: &mut CommandContext<'_>) {
         let row_key = key::data::version(self.bucket, self.key, self.order);
         context.put(row_key, &VersionRow::Object(self.row));
     }

@@ -9,13 +9,10 @@ use crate::apply::limits;
 use crate::error::Error;
 use crate::key;
 use crate::record::lifecycle::CopyRow;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
 /// Reserves a new copy. Reserving a reserved copy again has no effect.
-pub(super) fn reserve<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    copy: &RemoteCopy,
-) -> Result<(), Error> {
+pub(super) fn reserve(context: &mut CommandContext<'_>, copy: &RemoteCopy) -> Result<(), Error> {
     limits::check_tier_name(&copy.tier)?;
     let is_referenced = context.has_index_row(&key::lifecycle::referenced_copy(copy.id))?;
     match context.get(&key::lifecycle::unreferenced_copy(copy.id))? {
@@ -27,8 +24,8 @@ pub(super) fn reserve<S: Store>(
 }
 
 /// Marks a reserved copy as referenced and returns it. Returns `None` if no copy with this id is reserved.
-pub(super) fn add_reference<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn add_reference(
+    context: &mut CommandContext<'_>,
     id: u128,
 ) -> Result<Option<RemoteCopy>, StoreError> {
     let copy = find_reserved(context, id)?;
@@ -40,19 +37,13 @@ pub(super) fn add_reference<S: Store>(
 }
 
 /// Frees the copy of a version that is removed.
-pub(in crate::apply) fn free_referenced<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    copy: &RemoteCopy,
-) {
+pub(in crate::apply) fn free_referenced(context: &mut CommandContext<'_>, copy: &RemoteCopy) {
     context.delete(key::lifecycle::referenced_copy(copy.id));
     put_unreferenced(context, copy.clone(), true);
 }
 
 /// Frees reserved copies, and skips other ids.
-pub(super) fn free_reserved<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    ids: &[u128],
-) -> Result<(), Error> {
+pub(super) fn free_reserved(context: &mut CommandContext<'_>, ids: &[u128]) -> Result<(), Error> {
     limits::check_item_count(ids.len())?;
     for &id in ids {
         if let Some(copy) = find_reserved(context, id)? {
@@ -63,10 +54,7 @@ pub(super) fn free_reserved<S: Store>(
 }
 
 /// Deletes the rows of freed copies, and skips other ids.
-pub(super) fn forget<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    ids: &[u128],
-) -> Result<(), Error> {
+pub(super) fn forget(context: &mut CommandContext<'_>, ids: &[u128]) -> Result<(), Error> {
     limits::check_item_count(ids.len())?;
     for &id in ids {
         let row_key = key::lifecycle::unreferenced_copy(id);
@@ -77,19 +65,12 @@ pub(super) fn forget<S: Store>(
     Ok(())
 }
 
-fn find_reserved<S: Store>(
-    context: &CommandContext<'_, S>,
-    id: u128,
-) -> Result<Option<RemoteCopy>, StoreError> {
+fn find_reserved(context: &CommandContext<'_>, id: u128) -> Result<Option<RemoteCopy>, StoreError> {
     let row = context.get(&key::lifecycle::unreferenced_copy(id))?;
     Ok(row.filter(|row| !row.0.is_freed).map(|row| row.0.copy))
 }
 
-fn put_unreferenced<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    copy: RemoteCopy,
-    is_freed: bool,
-) {
+fn put_unreferenced(context: &mut CommandContext<'_>, copy: RemoteCopy, is_freed: bool) {
     let row_key = key::lifecycle::unreferenced_copy(copy.id);
     let row = CopyRow(UnreferencedCopy {
         copy,

@@ -12,15 +12,15 @@ use crate::apply::context::CommandContext;
 use crate::apply::feed::changes::{Cause, Recorder};
 use crate::apply::{limits, upload};
 use crate::error::Error;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
 /// Number of visited parts after which a command skips the actions that would visit more. Their keys stay
 /// due. Without this limit, a thousand actions on ten thousand parts each would block the group.
 const MAX_VISITED_PARTS: usize = 10_000;
 
 /// Applies decisions for the keys of one bucket, and returns for each action whether it was applied.
-pub(super) fn apply_all<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn apply_all(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     decisions: &[KeyDecision],
 ) -> Result<Vec<bool>, Error> {
@@ -54,9 +54,9 @@ struct DecisionBatch {
 }
 
 impl DecisionBatch {
-    fn apply_decision<S: Store>(
+    fn apply_decision(
         &mut self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         decision: &KeyDecision,
     ) -> Result<(), StoreError> {
         let entry = ScheduleEntry::read(context, self.bucket, &decision.key)?;
@@ -83,9 +83,9 @@ impl DecisionBatch {
     }
 
     /// Applies an action if its precondition holds, and returns whether it did.
-    fn apply_action<S: Store>(
+    fn apply_action(
         &mut self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         key: &ObjectKey,
         action: &KeyAction,
     ) -> Result<bool, StoreError> {
@@ -141,9 +141,9 @@ impl DecisionBatch {
         }
     }
 
-    fn abort_upload<S: Store>(
+    fn abort_upload(
         &mut self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         key: &ObjectKey,
         upload: UploadId,
     ) -> Result<bool, StoreError> {
@@ -163,9 +163,9 @@ impl DecisionBatch {
 
     /// Returns an object and counts its parts as visited. Returns `None` if the object does not exist, or if
     /// the command has visited too many parts.
-    fn find_within_limit<'k, S: Store>(
+    fn find_within_limit<'k>(
         &mut self,
-        context: &CommandContext<'_, S>,
+        context: &CommandContext<'_>,
         key: &'k ObjectKey,
         version: VersionId,
     ) -> Result<Option<StoredObject<'k>>, StoreError> {

@@ -8,7 +8,7 @@ use crate::apply::context::CommandContext;
 use crate::apply::feed::changes::Recorder;
 use crate::apply::key_versions::KeyVersions;
 use crate::record::object::VersionRow;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
 /// Key with versions to expire. Each method returns whether its precondition held; otherwise it has no effect.
 #[derive(Clone, Copy)]
@@ -23,9 +23,9 @@ impl ExpiringKey<'_> {
     /// Deletes the key if `id` is its current object. `index` is the action's position in the command.
     ///
     /// No lock is checked: a bucket with object lock has versioning enabled, so it only gets a delete marker.
-    pub(super) fn expire_current<S: Store>(
+    pub(super) fn expire_current(
         self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         id: VersionId,
         index: u32,
     ) -> Result<bool, StoreError> {
@@ -42,9 +42,9 @@ impl ExpiringKey<'_> {
     }
 
     /// Removes a version or delete marker that is neither the newest one nor locked.
-    pub(super) fn remove_noncurrent<S: Store>(
+    pub(super) fn remove_noncurrent(
         self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         id: VersionId,
     ) -> Result<bool, StoreError> {
         let versions = KeyVersions::read(context, self.recorder, self.versioning, self.key)?;
@@ -59,9 +59,9 @@ impl ExpiringKey<'_> {
     }
 
     /// Removes a delete marker that is the key's only version.
-    pub(super) fn remove_marker<S: Store>(
+    pub(super) fn remove_marker(
         self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         id: VersionId,
     ) -> Result<bool, StoreError> {
         let versions = KeyVersions::read(context, self.recorder, self.versioning, self.key)?;

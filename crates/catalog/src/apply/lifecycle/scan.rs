@@ -9,12 +9,12 @@ use crate::apply::limits;
 use crate::error::Error;
 use crate::key;
 use crate::record::lifecycle::ScanRow;
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 
 /// Starts a scan, or extends a running scan to one full cycle from its position. The bucket must have the
 /// schedule enabled.
-pub(in crate::apply) fn start<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(in crate::apply) fn start(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
 ) -> Result<(), StoreError> {
     let row_key = key::lifecycle::scan(bucket);
@@ -25,8 +25,8 @@ pub(in crate::apply) fn start<S: Store>(
 }
 
 /// Ends the scan of a bucket, if one is running.
-pub(in crate::apply) fn cancel<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(in crate::apply) fn cancel(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
 ) -> Result<(), StoreError> {
     let row_key = key::lifecycle::scan(bucket);
@@ -40,8 +40,8 @@ pub(in crate::apply) fn cancel<S: Store>(
 /// Makes at most `limit` further keys of a running scan due.
 ///
 /// Cost: one seek, and one more for each key with open uploads.
-pub(super) fn advance<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn advance(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     limit: u32,
 ) -> Result<(), Error> {
@@ -87,7 +87,7 @@ struct KeyPage<'a> {
 
 impl KeyPage<'_> {
     /// Returns the keys that have versions or open uploads, in order.
-    fn read<S: Store>(self, context: &CommandContext<'_, S>) -> Result<Vec<ObjectKey>, StoreError> {
+    fn read(self, context: &CommandContext<'_>) -> Result<Vec<ObjectKey>, StoreError> {
         let mut keys = self.with_versions(context.rows())?;
         if context.range(self.bucket)?.counters.uploads > 0 {
             // Most entries of uploads are deleted rows, so the search must not go beyond this page.
@@ -101,7 +101,7 @@ impl KeyPage<'_> {
         Ok(keys)
     }
 
-    fn with_versions<S: Store>(self, store: &S) -> Result<Vec<ObjectKey>, StoreError> {
+    fn with_versions(self, store: &dyn Store) -> Result<Vec<ObjectKey>, StoreError> {
         let row_of = |key: &ObjectKey| key::data::object_key(self.bucket, key).into_bytes();
         let (from, end) = self.row_range(key::data::object_keys(self.bucket), row_of);
         let mut keys = Vec::new();
@@ -117,7 +117,7 @@ impl KeyPage<'_> {
         Ok(keys)
     }
 
-    fn with_uploads<S: Store>(self, store: &S) -> Result<Vec<ObjectKey>, StoreError> {
+    fn with_uploads(self, store: &dyn Store) -> Result<Vec<ObjectKey>, StoreError> {
         let rows_of = |key: &ObjectKey| key::data::upload_entries_of(self.bucket, key.as_str());
         let (from, end) = self.row_range(key::data::upload_entry_prefix(self.bucket, ""), rows_of);
         let mut keys = Vec::new();

@@ -14,7 +14,7 @@ use crate::key;
 use crate::query::lifecycle::{oldest_uploads, schedule_start};
 use crate::record::bucket::{BucketRow, Scheduling};
 use crate::record::lifecycle::{ScheduleRow, ScheduleStartRow};
-use crate::store::{Cursor, Store, StoreError};
+use crate::store::{Store, StoreError};
 
 /// Effect of a key's change on the actions of earlier decisions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,8 +28,8 @@ pub(in crate::apply) enum KeyChange {
 /// Updates the schedule after a key has changed. `row` is the row of the bucket.
 ///
 /// Cost: no read and no write in a bucket that has never used the schedule.
-pub(in crate::apply) fn record_change<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(in crate::apply) fn record_change(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     row: &BucketRow,
     key: &ObjectKey,
@@ -51,8 +51,8 @@ pub(in crate::apply) fn record_change<S: Store>(
 }
 
 /// Like [`record_change`] for a new object. A class other than `STANDARD` makes the key due in any bucket.
-pub(in crate::apply) fn record_new_object<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(in crate::apply) fn record_new_object(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     row: &BucketRow,
     key: &ObjectKey,
@@ -70,11 +70,7 @@ pub(in crate::apply) fn record_new_object<S: Store>(
 }
 
 /// Marks a bucket as one that may have scheduled keys.
-pub(super) fn enable<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    bucket: BucketId,
-    row: &BucketRow,
-) {
+pub(super) fn enable(context: &mut CommandContext<'_>, bucket: BucketId, row: &BucketRow) {
     if row.scheduling == Scheduling::Unused {
         let row = BucketRow {
             scheduling: Scheduling::ScheduledKeys,
@@ -87,9 +83,7 @@ pub(super) fn enable<S: Store>(
 /// Moves the start of the schedule to the first due key, or to the clock if no key is due.
 ///
 /// Cost: one seek. It steps over each deleted row once, which spares every later query that work.
-pub(super) fn advance_start<S: Store>(
-    context: &mut CommandContext<'_, S>,
-) -> Result<(), StoreError> {
+pub(super) fn advance_start(context: &mut CommandContext<'_>) -> Result<(), StoreError> {
     let before = schedule_start(context.rows())?;
     let now = key::lifecycle::due_at(context.clock());
     let mut cursor = context.rows().cursor_before(&now);
@@ -106,9 +100,7 @@ pub(super) fn advance_start<S: Store>(
 }
 
 /// Moves the start of the schedule back to the clock, after the clock was set back.
-pub(in crate::apply) fn rewind_start<S: Store>(
-    context: &mut CommandContext<'_, S>,
-) -> Result<(), StoreError> {
+pub(in crate::apply) fn rewind_start(context: &mut CommandContext<'_>) -> Result<(), StoreError> {
     let now = key::lifecycle::due_at(context.clock());
     if schedule_start(context.rows())? > now {
         context.put(key::lifecycle::schedule_start(), &ScheduleStartRow(now));
@@ -125,8 +117,8 @@ pub(super) struct ScheduleEntry<'a> {
 }
 
 impl<'a> ScheduleEntry<'a> {
-    pub(super) fn read<S: Store>(
-        context: &CommandContext<'_, S>,
+    pub(super) fn read(
+        context: &CommandContext<'_>,
         bucket: BucketId,
         key: &'a ObjectKey,
     ) -> Result<Self, StoreError> {
@@ -146,10 +138,7 @@ impl<'a> ScheduleEntry<'a> {
     }
 
     /// Whether the key has neither a version nor an open upload.
-    pub(super) fn is_key_empty<S: Store>(
-        &self,
-        context: &CommandContext<'_, S>,
-    ) -> Result<bool, StoreError> {
+    pub(super) fn is_key_empty(&self, context: &CommandContext<'_>) -> Result<bool, StoreError> {
         let bucket = self.bucket;
         let key = self.key;
         if context.get(&key::data::object_key(bucket, key))?.is_some() {
@@ -160,7 +149,7 @@ impl<'a> ScheduleEntry<'a> {
     }
 
     /// Gives the key a new stamp and makes it due. A key that is due already keeps its place.
-    pub(super) fn make_due<S: Store>(self, context: &mut CommandContext<'_, S>, change: KeyChange) {
+    pub(super) fn make_due(self, context: &mut CommandContext<'_>, change: KeyChange) {
         let now = context.clock();
         context.group_row().last_stamp += 1;
         let stamp = context.group_row().last_stamp;
@@ -174,21 +163,21 @@ impl<'a> ScheduleEntry<'a> {
     }
 
     /// Sets the time at which a scheduled key is due. A time in the past is replaced by the group's clock.
-    pub(super) fn postpone<S: Store>(self, context: &mut CommandContext<'_, S>, next: Timestamp) {
+    pub(super) fn postpone(self, context: &mut CommandContext<'_>, next: Timestamp) {
         if let Some(row) = self.row {
             let due = next.max(context.clock());
             self.write(context, ScheduleRow { due, ..row });
         }
     }
 
-    pub(super) fn remove<S: Store>(self, context: &mut CommandContext<'_, S>) {
+    pub(super) fn remove(self, context: &mut CommandContext<'_>) {
         if let Some(row) = self.row {
             context.delete(key::lifecycle::due(row.due, self.bucket, self.key));
             context.delete(key::lifecycle::scheduled(self.bucket, self.key));
         }
     }
 
-    fn write<S: Store>(self, context: &mut CommandContext<'_, S>, row: ScheduleRow) {
+    fn write(self, context: &mut CommandContext<'_>, row: ScheduleRow) {
         let due_before = self.row.map(|before| before.due);
         if due_before != Some(row.due) {
             if let Some(due) = due_before {

@@ -12,10 +12,10 @@ use crate::apply::limits;
 use crate::apply::topology::{MAX_DISKS_PER_NODE, conflict};
 use crate::error::Error;
 use crate::key;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
-pub(super) fn set_health<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn set_health(
+    context: &mut CommandContext<'_>,
     disk: DiskId,
     health: DiskHealth,
     reason: &str,
@@ -34,8 +34,8 @@ pub(super) fn set_health<S: Store>(
     })
 }
 
-pub(super) fn set_draining<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn set_draining(
+    context: &mut CommandContext<'_>,
     disks: &[DiskId],
     is_draining: bool,
 ) -> Result<bool, Error> {
@@ -46,8 +46,8 @@ pub(super) fn set_draining<S: Store>(
     })
 }
 
-pub(super) fn set_weight<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn set_weight(
+    context: &mut CommandContext<'_>,
     disks: &[DiskId],
     weight_percent: u16,
 ) -> Result<bool, Error> {
@@ -62,10 +62,7 @@ pub(super) fn set_weight<S: Store>(
 /// Removes a disk, unless a placement group uses it.
 ///
 /// Cost: one pass over all placement groups and moves.
-pub(super) fn retire<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    disk: DiskId,
-) -> Result<bool, Error> {
+pub(super) fn retire(context: &mut CommandContext<'_>, disk: DiskId) -> Result<bool, Error> {
     if context.get(&key::root::disk(disk))?.is_none() {
         return Ok(false);
     }
@@ -78,8 +75,8 @@ pub(super) fn retire<S: Store>(
 
 /// Deletes the row of a disk, and its condition. Only the flag of a draining disk stays, so that a removed
 /// disk gets no new data if its node registers it again.
-pub(in crate::apply) fn forget<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(in crate::apply) fn forget(
+    context: &mut CommandContext<'_>,
     disk: DiskId,
 ) -> Result<(), StoreError> {
     context.delete(key::root::disk(disk));
@@ -100,8 +97,8 @@ pub(in crate::apply) fn forget<S: Store>(
 }
 
 /// Applies `change` to the condition of each disk.
-fn edit<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn edit(
+    context: &mut CommandContext<'_>,
     disks: &[DiskId],
     change: impl Fn(&mut DiskCondition),
 ) -> Result<bool, Error> {

@@ -17,11 +17,11 @@ use crate::apply::limits;
 use crate::apply::topology::conflict;
 use crate::error::Error;
 use crate::record::cluster::{ClusterRow, PlacementGroupRow};
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 use crate::{key, record};
 
-pub(super) fn open<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn open(
+    context: &mut CommandContext<'_>,
     id: PlacementGroupId,
     epoch: Epoch,
     shard: u8,
@@ -61,8 +61,8 @@ pub(super) fn open<S: Store>(
     Ok(true)
 }
 
-pub(super) fn close<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn close(
+    context: &mut CommandContext<'_>,
     id: PlacementGroupId,
     epoch: Epoch,
     shard: u8,
@@ -79,8 +79,8 @@ pub(super) fn close<S: Store>(
 }
 
 /// Advances the epoch of a placement group and changes nothing else.
-pub(super) fn skip_epoch<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn skip_epoch(
+    context: &mut CommandContext<'_>,
     id: PlacementGroupId,
     epoch: Epoch,
 ) -> Result<(), Error> {
@@ -91,8 +91,8 @@ pub(super) fn skip_epoch<S: Store>(
 }
 
 /// Sets or clears the flag of a filled placement group. Returns whether it had the other value.
-pub(super) fn set_filled<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn set_filled(
+    context: &mut CommandContext<'_>,
     id: PlacementGroupId,
     is_filled: bool,
 ) -> Result<bool, Error> {
@@ -108,8 +108,8 @@ pub(super) fn set_filled<S: Store>(
 /// Marks placement groups as retiring.
 ///
 /// Cost: one pass over all placement groups.
-pub(super) fn retire_groups<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn retire_groups(
+    context: &mut CommandContext<'_>,
     ids: &[PlacementGroupId],
     topology_epoch: Epoch,
     cluster: &ClusterRow,
@@ -139,8 +139,8 @@ pub(super) fn retire_groups<S: Store>(
     Ok(!named.is_empty())
 }
 
-pub(super) fn remove_group<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn remove_group(
+    context: &mut CommandContext<'_>,
     id: PlacementGroupId,
     epoch: Epoch,
     cluster: &ClusterRow,
@@ -168,8 +168,8 @@ pub(super) fn remove_group<S: Store>(
 /// Whether one of `disks` is a member or a source in a placement group.
 ///
 /// Cost: one pass over all placement groups and moves.
-pub(in crate::apply) fn is_any_in_use<S: Store>(
-    context: &CommandContext<'_, S>,
+pub(in crate::apply) fn is_any_in_use(
+    context: &CommandContext<'_>,
     disks: &BTreeSet<DiskId>,
 ) -> Result<bool, StoreError> {
     let rows = context.rows();
@@ -180,8 +180,8 @@ pub(in crate::apply) fn is_any_in_use<S: Store>(
     Ok(members.chain(sources).any(|disk| disks.contains(disk)))
 }
 
-fn existing_group<S: Store>(
-    context: &CommandContext<'_, S>,
+fn existing_group(
+    context: &CommandContext<'_>,
     id: PlacementGroupId,
 ) -> Result<PlacementGroup, Error> {
     let row = context.get(&key::root::placement_group(id))?;
@@ -198,7 +198,7 @@ fn check_epoch(group: &PlacementGroup, epoch: Epoch) -> Result<(), Refusal> {
 }
 
 /// Increments the epoch of a placement group and writes its row.
-fn advance<S: Store>(context: &mut CommandContext<'_, S>, mut group: PlacementGroup) {
+fn advance(context: &mut CommandContext<'_>, mut group: PlacementGroup) {
     group.epoch = Epoch::new(group.epoch.get() + 1);
     let row_key = key::root::placement_group(group.id);
     context.put(row_key, &PlacementGroupRow(group));

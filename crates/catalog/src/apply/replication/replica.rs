@@ -18,7 +18,6 @@ use crate::error::Error;
 use crate::key;
 use crate::record::bucket::BucketRow;
 use crate::record::object::{DeleteMarkerRow, ObjectRow, VersionRow};
-use crate::store::Store;
 
 /// Maximum time by which a replica may be ahead of the group's clock, in milliseconds. Later versions of the
 /// bucket get higher orders, so without a limit one replica could use up all of them.
@@ -99,8 +98,8 @@ pub(super) fn check_time(time: Timestamp, now: Timestamp) -> Result<(), Refusal>
 
 /// Gives a new object the attributes from its source, if it is a replica. Returns the existing version if the key
 /// has the replica already; the caller then discards the new content.
-pub(in crate::apply) fn adopt_identity<S: Store>(
-    context: &CommandContext<'_, S>,
+pub(in crate::apply) fn adopt_identity(
+    context: &CommandContext<'_>,
     bucket: BucketId,
     row: &BucketRow,
     key: &ObjectKey,
@@ -132,8 +131,8 @@ pub(in crate::apply) fn adopt_identity<S: Store>(
 }
 
 /// Inserts a delete marker, unless the key has it already.
-pub(in crate::apply) fn insert_marker<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(in crate::apply) fn insert_marker(
+    context: &mut CommandContext<'_>,
     bucket: BucketId,
     key: &ObjectKey,
     origin: VersionOrigin,
@@ -164,8 +163,8 @@ pub(in crate::apply) fn insert_marker<S: Store>(
 }
 
 /// Refuses a new version if the key has one with the same foreign id, or if both are null versions.
-fn check_name<S: Store>(
-    context: &CommandContext<'_, S>,
+fn check_name(
+    context: &CommandContext<'_>,
     bucket: BucketId,
     key: &ObjectKey,
     origin: &VersionOrigin,

@@ -20,7 +20,6 @@ use crate::apply::{limits, object_settings};
 use crate::error::Error;
 use crate::record::bucket::BucketRow;
 use crate::record::object::VersionRow;
-use crate::store::Store;
 use crate::{key, query};
 
 /// Parameters of `ReplicatedChange::Settings`.
@@ -33,9 +32,9 @@ pub(super) struct ReplicatedSettings<'a> {
 
 impl ReplicatedSettings<'_> {
     /// Updates a version, and writes an entry for each setting that gets another value.
-    pub(super) fn apply<S: Store>(
+    pub(super) fn apply(
         &self,
-        context: &mut CommandContext<'_, S>,
+        context: &mut CommandContext<'_>,
         bucket: BucketId,
         key: &ObjectKey,
         id: VersionId,

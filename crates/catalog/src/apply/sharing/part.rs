@@ -19,11 +19,10 @@ use crate::error::Error;
 use crate::key;
 use crate::record::object::ObjectRow;
 use crate::record::upload::{PartRow, UploadRow};
-use crate::store::Store;
 
 /// Commits a part with the content of the source's part, replacing any earlier part with the same number.
-pub(super) fn copy<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn copy(
+    context: &mut CommandContext<'_>,
     shared: &SharedPart,
 ) -> Result<DataReply, Error> {
     let target = &shared.upload;
@@ -52,8 +51,8 @@ pub(super) fn copy<S: Store>(
 }
 
 /// Returns the row of the source's part, if the upload can share its bytes.
-fn source_part<S: Store>(
-    context: &CommandContext<'_, S>,
+fn source_part(
+    context: &CommandContext<'_>,
     shared: &SharedPart,
     info: &UploadInfo,
 ) -> Result<PartRow, Error> {
@@ -88,8 +87,8 @@ fn checksum_for(info: &UploadInfo, shared: &SharedPart, source: &PartRow) -> Opt
 }
 
 /// Gives an encrypted upload the data key of the source, unless it has that key already.
-pub(super) fn adopt_key<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn adopt_key(
+    context: &mut CommandContext<'_>,
     target: &UploadKey,
     key: Option<&SharedKey>,
     info: &mut UploadInfo,

@@ -24,11 +24,11 @@ use crate::error::Error;
 use crate::key;
 use crate::record::blob::BlobReferrer;
 use crate::record::upload::{PartRow, UploadRow};
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 
 /// Makes the upload a sharer of all blobs of the source. A repetition changes nothing.
-pub(super) fn hold<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(super) fn hold(
+    context: &mut CommandContext<'_>,
     request: &SourceHold,
 ) -> Result<DataReply, Error> {
     let target = &request.upload;
@@ -88,10 +88,7 @@ pub(super) fn hold<S: Store>(
 }
 
 /// Commits a slice, replacing any earlier part with the same number.
-pub(super) fn put<S: Store>(
-    context: &mut CommandContext<'_, S>,
-    slice: &Slice,
-) -> Result<DataReply, Error> {
+pub(super) fn put(context: &mut CommandContext<'_>, slice: &Slice) -> Result<DataReply, Error> {
     let target = &slice.upload;
     let bucket = context.writable_bucket(target.bucket)?;
     limits::check_part_number(slice.number)?;
@@ -129,8 +126,8 @@ pub(super) fn put<S: Store>(
 
 /// Takes the parts of the held source out of `unused`, if the listed parts cover it in order. Each of them is a slice,
 /// or shares the bytes of the source's part with its number. Returns no parts if no slice is listed.
-pub(in crate::apply) fn covered_source<S: Store>(
-    context: &CommandContext<'_, S>,
+pub(in crate::apply) fn covered_source(
+    context: &CommandContext<'_>,
     target: &UploadKey,
     listed: &[StoredPart],
     unused: &mut Vec<StoredPart>,
@@ -167,8 +164,8 @@ pub(in crate::apply) fn covered_source<S: Store>(
 }
 
 /// Whether a part of an upload has the same stored bytes as the part `number` of the held source.
-fn shares_held_part<S: Store>(
-    context: &CommandContext<'_, S>,
+fn shares_held_part(
+    context: &CommandContext<'_>,
     target: &UploadKey,
     number: u16,
 ) -> Result<bool, StoreError> {
@@ -182,8 +179,8 @@ fn shares_held_part<S: Store>(
 
 /// Replaces the listed parts of a completed upload by the result of `covered_source`, under the numbers that their bytes
 /// were written for. The unused parts must be gone. `checksum` is that of the new version.
-pub(in crate::apply) fn take_over<S: Store>(
-    context: &mut CommandContext<'_, S>,
+pub(in crate::apply) fn take_over(
+    context: &mut CommandContext<'_>,
     target: &UploadKey,
     listed: &[StoredPart],
     held: &[StoredPart],
@@ -212,8 +209,8 @@ pub(in crate::apply) fn take_over<S: Store>(
 }
 
 /// Stores a row that shares its blobs, without counting it. `limit` is the maximum number of referrers of a blob.
-fn insert_sharer<S: Store>(
-    context: &mut CommandContext<'_, S>,
+fn insert_sharer(
+    context: &mut CommandContext<'_>,
     target: &UploadKey,
     number: u16,
     row: &PartRow,

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use bytes::Bytes;
-use cairn_catalog::{Cursor, Store, StoreError};
+use cairn_catalog::{Store, StoreError};
 use cairn_runtime::SystemClock;
 use xxhash_rust::xxh3::xxh3_128;
 
