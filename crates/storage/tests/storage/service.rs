@@ -108,7 +108,7 @@ impl Node {
         Ok(all)
     }
 
-    async fn read_grace_ms(&mut self) -> Option<u64> {
+    async fn read_grace_ms(&mut self) -> u64 {
         let answer = self.client.describe(proto::DescribeRequest {}).await;
         answer.unwrap().into_inner().read_grace_ms
     }
@@ -340,7 +340,7 @@ async fn describe_returns_the_read_grace() {
     let mut config = StorageConfig::new(vec![dir.path().join("disk")]);
     config.read_grace = Duration::from_millis(1_234);
     let mut node = Node::start_as(&config);
-    assert_eq!(node.read_grace_ms().await, Some(1_234));
+    assert_eq!(node.read_grace_ms().await, 1_234);
     node.stop().await;
 }
 
