@@ -56,10 +56,11 @@ pub(super) fn choose(open: &[ConnectionState], now: Instant) -> Vec<usize> {
     ranked.into_iter().map(|(.., position)| position).collect()
 }
 
-/// Returns the group with the most connections; `None` for the connections without a holder.
+/// Returns the group with the most connections that have no place; `None` for the connections without a holder. Those
+/// with a place do not count, because their next response may be hours away.
 pub(super) fn largest_group(open: &[ConnectionState]) -> Option<Group> {
     let mut counts = BTreeMap::<_, usize>::new();
-    for state in open {
+    for state in open.iter().filter(|state| !state.has_place) {
         *counts.entry(state.group()).or_default() += 1;
     }
     counts.into_iter().max_by_key(|(_, count)| *count)?.0

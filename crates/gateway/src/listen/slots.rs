@@ -237,6 +237,28 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn busy_clients_make_room_although_another_team_has_more_connections() {
+        let tasks = Tasks::new();
+        let slots = ConnectionSlots::new(8);
+        for _ in 0..5 {
+            let upload = connect(&slots, &tasks).await;
+            start(&upload, RateClass::Data).await.unwrap();
+        }
+        for _ in 0..3 {
+            let slot = slots.acquire().await;
+            tasks.spawn("busy client", async move {
+                while !slot.requests.is_ending() {
+                    slot.requests.begin_request(false);
+                    slot.requests.end_request(0, false);
+                    sleep(SHORT_GRACE / 2).await;
+                }
+                drop(slot);
+            });
+        }
+        assert!(timeout(SHORT_GRACE, slots.acquire()).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn connection_stays_until_the_end_of_a_long_response_has_left() {
         let tasks = Tasks::new();
         let slots = ConnectionSlots::new(1);
