@@ -10,7 +10,7 @@ use http::Request;
 use http::header::CONTENT_LENGTH;
 use http_body::{Body, Frame, SizeHint};
 
-use super::windows::UploadMeter;
+use super::windows::{OpenUpload, UploadMeter};
 
 /// Request body that reopens the client's window by the bytes that are read from it.
 #[derive(Debug)]
@@ -18,7 +18,8 @@ pub(crate) struct ReceivedBody {
     stream: RecvStream,
     /// `None` if the request declares no length. `h2` rejects a body that differs from a declared one.
     unread_len: Option<u64>,
-    meter: Option<Arc<UploadMeter>>,
+    /// `None` for an empty body, and for that of a rejected request.
+    upload: Option<OpenUpload>,
 }
 
 impl ReceivedBody {
@@ -31,14 +32,14 @@ impl ReceivedBody {
         let declared = declared.and_then(|value| value.to_str().ok()?.parse().ok());
         request.map(|stream| Self {
             unread_len: declared.or(stream.is_end_stream().then_some(0)),
+            upload: (!stream.is_end_stream()).then(|| OpenUpload::new(meter)),
             stream,
-            meter: Some(Arc::clone(meter)),
         })
     }
 
     /// Keeps further bytes from enlarging the windows, because the request was rejected.
     pub(crate) fn stop_counting(&mut self) {
-        self.meter = None;
+        self.upload = None;
     }
 }
 
@@ -56,8 +57,8 @@ impl Body for ReceivedBody {
         };
         let len = bytes.len() as u64;
         self.unread_len = self.unread_len.map(|unread| unread.saturating_sub(len));
-        if let Some(meter) = &self.meter {
-            meter.record_read(len);
+        if let Some(upload) = &self.upload {
+            upload.record_read(len);
         }
         // A failure means that the stream has ended, which the next poll reports.
         let _ = self.stream.flow_control().release_capacity(bytes.len());

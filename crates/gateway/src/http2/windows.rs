@@ -5,7 +5,7 @@
 //! one [`WindowMemory`]. HTTP/2 cannot take a connection's window back, so the reservation ends with the connection.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -26,8 +26,8 @@ const STREAM_LEN_MAX: u32 = 64 * 1024 * 1024;
 /// Factor by which windows grow. A step takes up to two round trips, in each of which TCP doubles its rate.
 const GROWTH_FACTOR: u32 = 4;
 
-/// Ratio of a connection's window to a stream's. One upload fewer than this may wait for the gateway without blocking
-/// the others.
+/// Ratio of a new connection's window to a stream's. It grows with the number of open uploads while memory is free, so
+/// that those which wait for the gateway do not block the others.
 const CLIENT_STREAMS: u32 = 4;
 
 /// Longest round trip that counts, because a client can delay its replies at will.
@@ -48,9 +48,15 @@ pub(crate) struct WindowMemory {
 #[derive(Debug, Default)]
 pub(super) struct UploadMeter {
     read_len: AtomicU64,
+    /// Number of request bodies that may hold a window.
+    open_count: AtomicU32,
     /// Shortest round trip so far. Longer ones include the time in queues.
     round_trip: Mutex<Option<Duration>>,
 }
+
+/// Counts an upload as open until this value is dropped.
+#[derive(Debug)]
+pub(super) struct OpenUpload(Arc<UploadMeter>);
 
 /// Windows of one connection.
 #[derive(Debug)]
@@ -97,13 +103,26 @@ impl UploadMeter {
         self.read_len.load(Ordering::Relaxed)
     }
 
-    pub(super) fn record_read(&self, len: u64) {
-        self.read_len.fetch_add(len, Ordering::Relaxed);
-    }
-
     pub(super) fn record_round_trip(&self, measured: Duration) {
         let mut shortest = self.round_trip.lock();
         *shortest = Some(shortest.unwrap_or(ROUND_TRIP_MAX).min(measured));
+    }
+}
+
+impl OpenUpload {
+    pub(super) fn new(meter: &Arc<UploadMeter>) -> Self {
+        meter.open_count.fetch_add(1, Ordering::Relaxed);
+        Self(Arc::clone(meter))
+    }
+
+    pub(super) fn record_read(&self, len: u64) {
+        self.0.read_len.fetch_add(len, Ordering::Relaxed);
+    }
+}
+
+impl Drop for OpenUpload {
+    fn drop(&mut self) {
+        self.0.open_count.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -140,13 +159,22 @@ impl Windows {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
+        let open_count = meter.open_count.load(Ordering::Relaxed).min(MAX_STREAMS);
+        if open_count > self.stream_count
+            && fits(self.stream_len, open_count)
+            && let Some(reservation) = self
+                .memory
+                .reserve((open_count - self.stream_count) * self.stream_len)
+        {
+            self.stream_count = open_count;
+            self.reservations.push(reservation);
+            connection.set_target_window_size(self.connection_len());
+        }
         if self.measure_trip_len(meter) < u128::from(self.stream_len / 3) {
             return;
         }
         let stream_len = self.stream_len * GROWTH_FACTOR;
-        // A window has 31 bits. Source: RFC 9113, section 6.9.1.
-        let fits = u64::from(stream_len) * u64::from(self.stream_count) < 1 << 31;
-        if fits
+        if fits(stream_len, self.stream_count)
             && stream_len <= STREAM_LEN_MAX
             && let Some(reservation) = self.memory.reserve((GROWTH_FACTOR - 1) * self.connection_len())
             // This fails until the client has acknowledged the previous step.
@@ -184,6 +212,11 @@ impl Windows {
     }
 }
 
+/// Whether a connection's window can hold these. It has 31 bits. Source: RFC 9113, section 6.9.1.
+fn fits(stream_len: u32, stream_count: u32) -> bool {
+    u64::from(stream_len) * u64::from(stream_count) < 1 << 31
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -201,7 +234,7 @@ mod tests {
         for (round_trip_us, trip_len) in [(100, 10_000), (20_000, 1_000_000)] {
             let meter = UploadMeter::default();
             let mut windows = Windows::new(false, WindowMemory::new(0));
-            meter.record_read(1_000_000);
+            meter.read_len.fetch_add(1_000_000, Ordering::Relaxed);
             assert_eq!(windows.measure_trip_len(&meter), 0);
             meter.record_round_trip(Duration::from_micros(round_trip_us));
             meter.record_round_trip(Duration::from_secs(5));
