@@ -72,7 +72,7 @@ impl ConnectionActivity {
         self.started.load(Ordering::Relaxed) + self.uploads.read_len()
     }
 
-    /// Whether a request is running, or a ping may be queued behind a response. Both have timeouts of their own, and
+    /// Whether an operation is running, or a ping may be queued behind a response. Both have timeouts of their own, and
     /// curl answers no ping while it waits for the input of an upload.
     fn excuses_silence(&self) -> bool {
         let responses = self.responses();
@@ -87,7 +87,10 @@ impl ConnectionActivity {
     }
 
     fn watch(&self, body: ResponseBody) -> WatchedBody {
-        let progress = Arc::new(ReadProgress::default());
+        let progress = Arc::new(ReadProgress {
+            is_open_ended: body.is_open_ended(),
+            ..ReadProgress::default()
+        });
         let mut responses = self.responses.lock();
         responses.push(Arc::downgrade(&progress));
         WatchedBody { body, progress }
@@ -113,6 +116,8 @@ impl Drop for ActiveRequest {
 /// Progress of a response.
 #[derive(Debug, Default)]
 struct ReadProgress {
+    /// Whether the response lasts until its client leaves. The pauses of any other belong to its operation.
+    is_open_ended: bool,
     /// Whether the gateway waits for the client to take a chunk, rather than for the next chunk.
     has_chunk: AtomicBool,
     /// Length in bytes of the chunks so far.
@@ -131,7 +136,8 @@ impl ReadProgress {
 
     fn is_sending(&self) -> bool {
         let grown_at = *self.grown_at.lock();
-        self.has_chunk.load(Ordering::Relaxed)
+        !self.is_open_ended
+            || self.has_chunk.load(Ordering::Relaxed)
             || grown_at.is_some_and(|time| timer_now() < time + PROGRESS_TIMEOUT)
     }
 }

@@ -12,12 +12,13 @@ use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 
-use cairn_runtime::Tasks;
 use cairn_runtime::metrics::Gauge;
 use cairn_runtime::net::{TcpListener, TcpStream};
+use cairn_runtime::{Mutex, Tasks};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -37,6 +38,7 @@ use crate::faults::Disconnect;
 use crate::lookahead::Lookahead;
 use crate::origin::Encryption;
 use crate::proxies::{ConnectionSource, HeaderError, ProxyHeader, TrustedProxies};
+use crate::recheck::Denial;
 use crate::request_body::UnreadFlag;
 use crate::slow_reader::SlowReaderGuard;
 use crate::tls::{Protocols, Tls, cipher_suite, encryption, is_http_2};
@@ -392,7 +394,7 @@ impl ConnectionServer {
 
     async fn serve_http_1<S>(
         &self,
-        stream: S,
+        stream: FlushWatch<'_, S>,
         source: &ConnectionSource,
         shutdown: ShutdownSignal,
     ) -> hyper::Result<()>
@@ -400,11 +402,14 @@ impl ConnectionServer {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let unread = UnreadFlag::default();
+        let is_flushed = stream.is_flushed;
+        let denial: &Mutex<Option<Denial>> = &Mutex::default();
         let (stream, dropped_lengths) = framing::watch(stream);
         let service = service_fn(|mut request: Request<Incoming>| {
             let gateway = Arc::clone(&self.gateway);
             let unread = unread.clone();
             let is_last = is_last(&request);
+            *denial.lock() = None;
             if let Some(length) = dropped_lengths.next() {
                 request.headers_mut().append(CONTENT_LENGTH, length);
             }
@@ -416,6 +421,7 @@ impl ConnectionServer {
                 let served = gateway.serve(request, source).await;
                 // Draining the body only serves to deliver a response, so it is skipped if there is none.
                 let mut response = served.inspect_err(|_| unread.clear())?;
+                *denial.lock() = response.body_mut().take_denial();
                 if unread.get() || is_last || source.is_ending() || gateway.is_draining() {
                     // The connection ends here, for example because the rest of the body is still in it.
                     // Without `Connection: close`, the client would send another request and treat the closed
@@ -426,7 +432,16 @@ impl ConnectionServer {
                 Ok::<_, Disconnect>(response)
             })
         });
-        drive(stream, service, &unread, shutdown).await
+        // hyper flushes in each poll, so a missing flush means that the client has yet to read.
+        let denied = poll_fn(|cx| match &mut *denial.lock() {
+            Some(denial) if !is_flushed.load(Ordering::Relaxed) => denial.as_mut().poll(cx),
+            _ => Poll::Pending,
+        });
+        tokio::select! {
+            biased;
+            served = drive(stream, service, &unread, shutdown) => served,
+            () = denied => Ok(()),
+        }
     }
 }
 

@@ -26,6 +26,9 @@ pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// decision run into its deadline, which looks like an outage.
 pub(crate) const DECISION_GRACE: Duration = Duration::from_secs(1);
 
+/// Future that ends when a request is denied. It holds nothing that others need, so it may stay unpolled.
+pub(crate) type Denial = BoxFuture<'static, ()>;
+
 /// Repeated authorization of one request.
 pub(crate) struct Recheck {
     request: OpenRequest,
@@ -108,6 +111,17 @@ impl Recheck {
                 Err(denial) => Err(StreamError(denial.s3_error.message().into())),
             }
         })
+    }
+
+    /// Returns a wait for the request's denial. `guard` is polled only when the client has taken the last chunk, so a
+    /// connection awaits this beside each wait for its client.
+    pub(crate) fn denial(&self) -> Denial {
+        let mut recheck = Self {
+            request: self.request.clone(),
+            decided_at: self.decided_at,
+            running: None,
+        };
+        Box::pin(async move { while recheck.next_decision().await.is_ok() {} })
     }
 
     /// Decides again if the interval has passed. Cancel safe.

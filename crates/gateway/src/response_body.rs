@@ -10,13 +10,14 @@ use futures::Stream;
 use http_body::{Body, Frame, SizeHint};
 
 use crate::rate_limit::Pace;
-use crate::recheck::Recheck;
+use crate::recheck::{Denial, Recheck};
 use crate::request_log::Recording;
 use crate::request_metrics::RequestMetrics;
 
 /// Body of a response: either a buffer in memory or a stream.
 pub struct ResponseBody {
     content: Content,
+    denial: Option<Denial>,
     metrics: Option<RequestMetrics>,
     recording: Option<Arc<Recording>>,
     /// Phase of the request while the content has no bytes ready. At other times, the request waits for the client.
@@ -108,13 +109,27 @@ impl ResponseBody {
     #[must_use]
     pub(crate) fn guarded(mut self, recheck: impl FnOnce() -> Recheck) -> Self {
         self.content = match self.content {
-            Content::Sized { stream, left } => Content::Sized {
-                stream: Box::pin(recheck().guard(stream)),
-                left,
-            },
+            Content::Sized { stream, left } => {
+                let recheck = recheck();
+                self.denial = Some(recheck.denial());
+                let stream = Box::pin(recheck.guard(stream));
+                Content::Sized { stream, left }
+            }
             other => other,
         };
         self
+    }
+
+    /// Replaces the wait for the denial.
+    #[cfg(test)]
+    pub(crate) fn with_denial(mut self, denial: Denial) -> Self {
+        self.denial = Some(denial);
+        self
+    }
+
+    /// Takes the wait for the denial of a `guarded` download.
+    pub(crate) fn take_denial(&mut self) -> Option<Denial> {
+        self.denial.take()
     }
 
     /// Attaches the request's metrics, so that the bytes of this body are counted as they are sent.
@@ -138,6 +153,7 @@ impl From<Content> for ResponseBody {
     fn from(content: Content) -> Self {
         Self {
             content,
+            denial: None,
             metrics: None,
             recording: None,
             pending_phase: Phase::Processing,
@@ -200,6 +216,7 @@ impl Body for ResponseBody {
             recording,
             pending_phase,
             is_pending,
+            ..
         } = &mut *self;
         let polled = {
             // Log lines written while the body is produced belong to the request's span.

@@ -216,17 +216,17 @@ mod tests {
         let mut client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let mut server = SlowReaderGuard::new(listener.accept().await.unwrap().0);
         let mut content = tokio::io::repeat(7);
-        let mut send = pin!(tokio::io::copy(&mut content, &mut server));
+        let mut download = pin!(tokio::io::copy(&mut content, &mut server));
 
         // 4 KiB a second, for ten minutes.
         let mut buffer = vec![0; 16 << 10];
         for _ in 0..150 {
-            let sent = timeout(Duration::from_secs(4), &mut send).await;
+            let sent = timeout(Duration::from_secs(4), &mut download).await;
             assert!(sent.is_err(), "{sent:?}");
             client.read_exact(&mut buffer).unwrap();
         }
 
-        let sent = timeout(3 * PROGRESS_TIMEOUT, send).await.unwrap();
+        let sent = timeout(3 * PROGRESS_TIMEOUT, download).await.unwrap();
         assert_eq!(sent.unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 

@@ -1,6 +1,6 @@
 //! Sending of responses over HTTP/2.
 
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 
 use bytes::Bytes;
 use cairn_s3::date::format_http_date;
@@ -29,12 +29,12 @@ const CONNECTION_HEADERS: [&str; 6] = [
     "upgrade",
 ];
 
-/// Sends a response with the date `now`. If its body fails, or the client takes less than `PROGRESS_LEN` bytes in
-/// `PROGRESS_TIMEOUT`, resets the stream, so that the client does not mistake a part of the body for all of it. The
-/// connection's other streams go on. `SlowReaderGuard` cannot do this, because it sees only the whole connection.
+/// Sends a response with the date `now`. If its body fails, its request is denied, or the client takes less than
+/// `PROGRESS_LEN` bytes in `PROGRESS_TIMEOUT`, resets the stream, so that the client does not mistake a part of the
+/// body for all of it. The connection's other streams go on.
 ///
 /// # Errors
-/// The client has reset the stream or stopped reading it, or the connection has ended.
+/// The client has reset the stream, stopped reading it or lost its right, or the connection has ended.
 pub(super) async fn send(
     mut reply: SendResponse<Bytes>,
     response: Response<WatchedBody>,
@@ -51,6 +51,10 @@ pub(super) async fn send(
         head.headers.entry(CONTENT_LENGTH).or_insert(len.into());
     }
     let mut stream = reply.send_response(Response::from_parts(head, ()), is_complete)?;
+    let mut denial = body
+        .body
+        .take_denial()
+        .unwrap_or_else(|| Box::pin(pending()));
     while !is_complete {
         let frame = tokio::select! {
             biased;
@@ -64,7 +68,12 @@ pub(super) async fn send(
         is_complete = frame.is_none() || body.is_end_stream();
         let chunk = frame.and_then(|frame| frame.into_data().ok());
         let chunk = chunk.unwrap_or_default();
-        if let Err(error) = send_chunk(&mut stream, chunk, is_complete).await {
+        let sent = tokio::select! {
+            biased;
+            sent = send_chunk(&mut stream, chunk, is_complete) => sent,
+            () = &mut denial => Err(Reason::CANCEL.into()),
+        };
+        if let Err(error) = sent {
             stream.send_reset(Reason::INTERNAL_ERROR);
             return Err(error);
         }

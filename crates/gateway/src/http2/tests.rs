@@ -99,9 +99,12 @@ async fn windows_grow_only_for_bytes_that_are_used_and_within_the_memory() {
 
 #[tokio::test(start_paused = true)]
 async fn waiting_uploads_do_not_block_others_before_or_after_growth() {
-    for (is_proxy, waiting_count, memory_bytes) in
-        [(false, 3, 0), (false, 3, 1 << 30), (true, 20, 4 << 30)]
-    {
+    for (is_proxy, waiting_count, memory_bytes) in [
+        (false, 3, 0),
+        (false, 3, 1 << 30),
+        (false, 8, 64 << 30),
+        (true, 20, 4 << 30),
+    ] {
         let tasks = Tasks::new();
         let sender = connect(is_proxy, &WindowMemory::new(memory_bytes), &tasks).await;
         upload(&sender, "/read", 4 * MIB).await;
@@ -187,6 +190,8 @@ fn running_request_excuses_a_missing_reply_to_a_ping() {
     assert!(activity.excuses_silence());
     drop(upload);
     assert!(!activity.excuses_silence());
+    let _long_copy = activity.watch(ResponseBody::of_work(futures::stream::pending()));
+    assert!(activity.excuses_silence());
 }
 
 #[tokio::test(start_paused = true)]
@@ -218,6 +223,7 @@ fn connection_is_busy_until_its_response_is_dropped() {
 /// Starts downloads of 1 MiB on one connection. Returns their bodies, and the number of responses that have ended.
 async fn start_downloads<const COUNT: usize>(
     tasks: &Tasks,
+    denied_after: Duration,
 ) -> ([RecvStream; COUNT], watch::Receiver<usize>) {
     let (client, server) = duplex(MIB);
     let (report, ended_count) = watch::channel(0);
@@ -227,7 +233,9 @@ async fn start_downloads<const COUNT: usize>(
         while let Some(Ok((_request, reply))) = connection.accept().await {
             let report = report.clone();
             stream_tasks.spawn("stream", async move {
-                let body = ConnectionActivity::default().watch(ResponseBody::full(vec![7_u8; MIB]));
+                let denial = Box::pin(tokio::time::sleep(denied_after));
+                let content = ResponseBody::full(vec![7_u8; MIB]).with_denial(denial);
+                let body = ConnectionActivity::default().watch(content);
                 let now = cairn_types::time::Timestamp::default();
                 drop(response::send(reply, Response::new(body), now).await);
                 report.send_modify(|count| *count += 1);
@@ -265,7 +273,7 @@ async fn download(body: &mut RecvStream, len: usize, pause: Duration) -> Result<
 #[tokio::test(start_paused = true)]
 async fn response_lasts_until_its_last_bytes_fit_into_the_window() {
     let tasks = Tasks::new();
-    let ([mut body], ended_count) = start_downloads(&tasks).await;
+    let ([mut body], ended_count) = start_downloads(&tasks, Duration::from_hours(1)).await;
     let first = download(&mut body, MIB - (96 << 10), Duration::ZERO).await;
 
     tokio::time::sleep(Duration::from_secs(10)).await;
@@ -279,7 +287,8 @@ async fn response_lasts_until_its_last_bytes_fit_into_the_window() {
 #[tokio::test(start_paused = true)]
 async fn unread_response_is_reset_while_a_slow_one_goes_on() {
     let tasks = Tasks::new();
-    let ([mut unread, mut slow], ended_count) = start_downloads(&tasks).await;
+    let ([mut unread, mut slow], ended_count) =
+        start_downloads(&tasks, Duration::from_hours(1)).await;
     let second = Duration::from_secs(1);
 
     let first = download(&mut slow, 128 << 10, second).await;
@@ -288,5 +297,18 @@ async fn unread_response_is_reset_while_a_slow_one_goes_on() {
     assert_eq!(first.unwrap() + rest.unwrap(), MIB);
 
     let error = download(&mut unread, usize::MAX, Duration::ZERO).await;
+    assert_eq!(error.unwrap_err().reason(), Some(Reason::INTERNAL_ERROR));
+}
+
+#[tokio::test(start_paused = true)]
+async fn denial_ends_a_response_that_waits_for_its_client() {
+    let tasks = Tasks::new();
+    let second = Duration::from_secs(1);
+    let ([mut body], ended_count) = start_downloads(&tasks, second).await;
+
+    tokio::time::sleep(2 * second).await;
+
+    assert_eq!(*ended_count.borrow(), 1);
+    let error = download(&mut body, usize::MAX, Duration::ZERO).await;
     assert_eq!(error.unwrap_err().reason(), Some(Reason::INTERNAL_ERROR));
 }

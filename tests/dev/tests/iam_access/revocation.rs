@@ -1,9 +1,12 @@
 //! Requests that are open when their right ends.
 
+use std::time::Duration;
+
 use cairn_dev_tests::caller::Caller;
 use cairn_dev_tests::connection::{Connection, Response};
 use cairn_dev_tests::policy::{allow, deny, document, statement};
 use cairn_dev_tests::request::Request;
+use cairn_dev_tests::wait;
 
 use super::{Account, get, put};
 
@@ -66,4 +69,21 @@ fn transfers_end_with_their_right_and_others_go_on() {
         lasting.read_rest("GET", head).unwrap().body.len(),
         LARGE_LEN
     );
+}
+
+#[test]
+fn unread_download_loses_its_connection_with_its_right() {
+    let account = Account::start(&[]);
+    let root = &account.root;
+    root.send(put("/bucket/large").body(vec![0; LARGE_LEN]))
+        .ok();
+    root.put_policy("User", "ann", &allow("s3:*", "*"));
+    let _unread = open(&account.ann, get("/bucket/large"), 200);
+    let open_count = || account.server.scrape().count("cairn_http_connections", &[]);
+    assert!(open_count() > 0);
+
+    root.put_policy("User", "ann", &deny("s3:*", "*"));
+
+    // A stalled download alone would last for 2 minutes.
+    assert!(wait::until(Duration::from_mins(1), || open_count() == 0));
 }
