@@ -17,11 +17,19 @@ def function_of(nodeid):
     return nodeid.rpartition("::")[2].partition("[")[0]
 
 
+def pytest_addoption(parser):
+    # For each id among its own arguments, pytest would collect the whole file again.
+    parser.addoption("--case", action="append", default=[], help="id of a case to run")
+
+
 def pytest_collection_modifyitems(config, items):
     if config.option.collectonly:
         for item in items:
             marks = sorted({mark.name for mark in item.iter_markers()})
             write({"test": function_of(item.nodeid), "id": item.nodeid, "marks": marks})
+    else:
+        by_id = {item.nodeid: item for item in items}
+        items[:] = [by_id[case] for case in config.option.case]
 
 
 def pytest_runtest_logreport(report):
