@@ -16,7 +16,7 @@ const NODE_MAKES_NO_BACKUP: &str = "A node whose keys open no secret makes no ba
 
 const NO_REDUNDANCY_LOST: &str = "Stored objects have lost no redundancy by this. New ones have fewer disks, and so less room and perhaps less redundancy.";
 
-const UPLOADS_WILL_FAIL: &str = "Uploads will still fail when S3 is served again.";
+const UPLOADS_WILL_FAIL: &str = "Uploads fail, and may go on failing when downloads work again.";
 
 /// Kinds of findings whose usual consequence is that only uploads fail.
 const WRITE_OUTAGES: [FindingKind; 3] = [
@@ -25,8 +25,13 @@ const WRITE_OUTAGES: [FindingKind; 3] = [
     FindingKind::MetaDiskFull,
 ];
 
-/// Kinds of findings with which no S3 request is served.
-const FULL_OUTAGES: [FindingKind; 2] = [FindingKind::FormatTooOld, FindingKind::NoGateway];
+/// Kinds of findings with which some or all downloads fail.
+const READ_OUTAGES: [FindingKind; 4] = [
+    FindingKind::FormatTooOld,
+    FindingKind::NoGateway,
+    FindingKind::UnreadableBlobs,
+    FindingKind::UnreadableVersions,
+];
 
 /// Kinds of findings that take a disk, or some of its contents, out of use.
 const LOSSES: [FindingKind; 7] = [
@@ -61,7 +66,7 @@ impl ClusterStatus {
             NODE_MAKES_NO_BACKUP
         } else if self.is_loss_without_data(finding) {
             NO_REDUNDANCY_LOST
-        } else if finding.is_among(&WRITE_OUTAGES) && self.has_finding(&FULL_OUTAGES) {
+        } else if finding.is_among(&WRITE_OUTAGES) && self.has_finding(&READ_OUTAGES) {
             UPLOADS_WILL_FAIL
         } else {
             row.map_or("", |row| row.consequence)
@@ -256,14 +261,14 @@ mod tests {
     }
 
     #[test]
-    fn downloads_are_promised_only_while_s3_is_served() {
+    fn downloads_are_promised_only_while_all_work() {
         let mut status = example();
         for kind in WRITE_OUTAGES {
             let finding = kind.about_store("no writes");
             status.findings = vec![finding.clone()];
             assert!(status.advice(&finding).consequence.contains("Downloads"));
-            for outage in FULL_OUTAGES {
-                status.findings = vec![outage.about_store("no S3"), finding.clone()];
+            for outage in READ_OUTAGES {
+                status.findings = vec![outage.about_store("no downloads"), finding.clone()];
                 assert_eq!(status.advice(&finding).consequence, UPLOADS_WILL_FAIL);
             }
         }

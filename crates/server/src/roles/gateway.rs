@@ -297,7 +297,7 @@ impl ConnectionLimit {
                             tracing::error!(%error, "the limit of open files is too low for the disks of the cluster");
                         }
                         let count = allowed.as_ref().map_or(1, |count| *count);
-                        *failure = allowed.err().map(Failure::from);
+                        *failure = allowed.err().map(|error| Failure::of("only one client can connect", error));
                         limit.slots.resize(count).await;
                         *last_count = role_connections;
                     }

@@ -28,7 +28,15 @@ pub(super) fn write_problems(
     }
     writeln!(f, "problems:")?;
     let mut problems = shown(status, detail, false);
-    problems.sort_by_cached_key(|problem| status.advice(problem).known_rank());
+    // Problems of one kind stand together, so that they can share their advice.
+    let kinds: Vec<_> = problems
+        .iter()
+        .map(|problem| problem.kind.clone())
+        .collect();
+    problems.sort_by_cached_key(|problem| {
+        let first_of_kind = kinds.iter().position(|kind| *kind == problem.kind);
+        (status.advice(problem).known_rank(), first_of_kind)
+    });
     let (first, rest) = shorten(problems, detail);
     for same_kind in first.chunk_by(|problem, next| problem.kind == next.kind) {
         let advised: Vec<_> = same_kind
