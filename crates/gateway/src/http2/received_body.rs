@@ -51,6 +51,9 @@ impl Body for ReceivedBody {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
+        if let Some(upload) = &self.upload {
+            upload.begin_read();
+        }
         let Some(bytes) = ready!(self.stream.poll_data(cx)).transpose()? else {
             let trailers = ready!(self.stream.poll_trailers(cx))?;
             return Poll::Ready(trailers.map(Frame::trailers).map(Ok));

@@ -5,14 +5,14 @@
 //! one [`WindowMemory`]. HTTP/2 cannot take a connection's window back, so the reservation ends with the connection.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_runtime::{Mutex, timer_now};
 use h2::server::Connection;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use super::MAX_STREAMS;
@@ -50,6 +50,9 @@ pub(super) struct UploadMeter {
     read_len: AtomicU64,
     /// Number of request bodies that may hold a window.
     open_count: AtomicU32,
+    /// Whether an operation has begun to read a body. Until then, the client may have no right to upload.
+    is_read: AtomicBool,
+    first_read: Notify,
     /// Shortest round trip so far. Longer ones include the time in queues.
     round_trip: Mutex<Option<Duration>>,
 }
@@ -103,6 +106,11 @@ impl UploadMeter {
         self.read_len.load(Ordering::Relaxed)
     }
 
+    /// Returns once, when an operation begins to read a body. Cancel safe.
+    pub(super) async fn first_read(&self) {
+        self.first_read.notified().await;
+    }
+
     pub(super) fn record_round_trip(&self, measured: Duration) {
         let mut shortest = self.round_trip.lock();
         *shortest = Some(shortest.unwrap_or(ROUND_TRIP_MAX).min(measured));
@@ -113,6 +121,12 @@ impl OpenUpload {
     pub(super) fn new(meter: &Arc<UploadMeter>) -> Self {
         meter.open_count.fetch_add(1, Ordering::Relaxed);
         Self(Arc::clone(meter))
+    }
+
+    pub(super) fn begin_read(&self) {
+        if !self.0.is_read.swap(true, Ordering::Relaxed) {
+            self.0.first_read.notify_one();
+        }
     }
 
     pub(super) fn record_read(&self, len: u64) {
@@ -161,6 +175,7 @@ impl Windows {
     {
         let open_count = meter.open_count.load(Ordering::Relaxed).min(MAX_STREAMS);
         if open_count > self.stream_count
+            && meter.is_read.load(Ordering::Relaxed)
             && fits(self.stream_len, open_count)
             && let Some(reservation) = self
                 .memory
