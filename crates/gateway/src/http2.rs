@@ -43,9 +43,6 @@ pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// Maximum number of concurrent requests per connection. Clients queue further requests.
 const MAX_STREAMS: u32 = 100;
 
-/// Size in bytes of a response's send buffer. It empties into the socket, so it need not grow with the delay.
-const SEND_BUFFER: usize = 256 * 1024;
-
 /// Requests in progress on a connection, and the responses that it is sending.
 #[derive(Debug, Default)]
 struct ConnectionActivity {
@@ -216,6 +213,7 @@ where
             drop(active);
             if let Err(error) = response::send(reply, response, gateway.clock.now()).await {
                 tracing::debug!(%error, "failed to send a response");
+                source.note_reset();
             }
         });
     };
@@ -258,6 +256,7 @@ async fn accept_requests(
                 start(ReceivedBody::of_request(request, &activity.uploads), reply);
                 continue;
             }
+            () = activity.uploads.first_read() => continue,
             () = &mut silence => break,
             () = &mut displaced => break,
             _ = shutdown.changed(), if !is_closing => {}
@@ -294,8 +293,7 @@ fn settings(windows: &Windows) -> h2::server::Builder {
         .max_pending_accept_reset_streams(MAX_STREAMS as usize)
         .max_header_list_size(MAX_HEAD_LEN)
         .initial_window_size(windows.stream_len())
-        .initial_connection_window_size(windows.connection_len())
-        .max_send_buffer_size(SEND_BUFFER);
+        .initial_connection_window_size(windows.connection_len());
     builder
 }
 

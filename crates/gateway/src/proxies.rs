@@ -146,6 +146,13 @@ impl ConnectionSource {
         (self.requests.as_deref()).is_some_and(ConnectionUse::is_ending)
     }
 
+    /// Notes that the rest of a response was discarded, so that the connection keeps no place for it.
+    pub(crate) fn note_reset(&self) {
+        if let Some(requests) = &self.requests {
+            requests.note_flush();
+        }
+    }
+
     /// Records the cipher suite of the gateway's socket, unless it may be that of a proxy.
     pub(crate) fn with_cipher_suite(mut self, name: Option<&'static str>) -> Self {
         let is_direct = !self.is_proxy() && self.origin.forwarded_client().is_none();

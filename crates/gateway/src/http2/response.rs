@@ -1,6 +1,7 @@
 //! Sending of responses over HTTP/2.
 
 use std::future::{pending, poll_fn};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_s3::date::format_http_date;
@@ -11,6 +12,7 @@ use http::header::{CONTENT_LENGTH, DATE};
 use http::{HeaderValue, Response};
 use http_body::Body;
 use http_body_util::BodyExt;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use super::WatchedBody;
@@ -18,6 +20,9 @@ use crate::slow_reader::{PROGRESS_LEN, PROGRESS_TIMEOUT};
 
 #[expect(clippy::cast_possible_truncation, reason = "it is 64 KiB")]
 const PIECE_LEN: usize = PROGRESS_LEN as usize;
+
+/// Size in bytes of a response's queue. It empties into the socket, so it need not grow with the delay.
+const QUEUE_LEN: usize = 4 * PIECE_LEN;
 
 /// Headers that only HTTP/1.1 allows. Source: RFC 9113, section 8.2.2.
 const CONNECTION_HEADERS: [&str; 6] = [
@@ -34,7 +39,7 @@ const CONNECTION_HEADERS: [&str; 6] = [
 /// body for all of it. The connection's other streams go on.
 ///
 /// # Errors
-/// The client has reset the stream, stopped reading it or lost its right, or the connection has ended.
+/// One of these has happened, the client has reset the stream, or the connection has ended.
 pub(super) async fn send(
     mut reply: SendResponse<Bytes>,
     response: Response<WatchedBody>,
@@ -50,7 +55,10 @@ pub(super) async fn send(
     if !is_complete && let Some(len) = body.size_hint().exact() {
         head.headers.entry(CONTENT_LENGTH).or_insert(len.into());
     }
-    let mut stream = reply.send_response(Response::from_parts(head, ()), is_complete)?;
+    let mut queue = SendQueue {
+        stream: reply.send_response(Response::from_parts(head, ()), is_complete)?,
+        room: Arc::new(Semaphore::new(QUEUE_LEN)),
+    };
     let mut denial = body
         .body
         .take_denial()
@@ -58,76 +66,82 @@ pub(super) async fn send(
     while !is_complete {
         let frame = tokio::select! {
             biased;
-            reason = poll_fn(|cx| stream.poll_reset(cx)) => return Err(reason?.into()),
+            reason = poll_fn(|cx| queue.stream.poll_reset(cx)) => return Err(reason?.into()),
             frame = body.frame() => frame,
         };
         let Ok(frame) = frame.transpose() else {
-            stream.send_reset(Reason::INTERNAL_ERROR);
-            return Ok(());
+            queue.stream.send_reset(Reason::INTERNAL_ERROR);
+            return Err(Reason::INTERNAL_ERROR.into());
         };
         is_complete = frame.is_none() || body.is_end_stream();
         let chunk = frame.and_then(|frame| frame.into_data().ok());
         let chunk = chunk.unwrap_or_default();
         let sent = tokio::select! {
             biased;
-            sent = send_chunk(&mut stream, chunk, is_complete) => sent,
+            sent = queue.send(chunk, is_complete) => sent,
             () = &mut denial => Err(Reason::CANCEL.into()),
         };
         if let Err(error) = sent {
-            stream.send_reset(Reason::INTERNAL_ERROR);
+            queue.stream.send_reset(Reason::INTERNAL_ERROR);
             return Err(error);
         }
     }
     Ok(())
 }
 
-/// Queues a chunk in pieces, each of which has `PROGRESS_TIMEOUT` to find room.
-async fn send_chunk(
-    stream: &mut SendStream<Bytes>,
-    mut chunk: Bytes,
-    is_last: bool,
-) -> Result<(), h2::Error> {
-    while !chunk.is_empty() {
-        // A larger claim would keep the connection's window from the other streams.
-        in_time(await_room(stream, 1)).await?;
-        if is_last && chunk.len() <= PIECE_LEN {
-            break;
-        }
-        stream.send_data(chunk.split_to(chunk.len().min(PIECE_LEN)), false)?;
-    }
-    if is_last {
-        in_time(send_end(stream, chunk)).await?;
-    }
-    Ok(())
+/// Bytes of a response that `h2` has not written to the socket yet.
+struct SendQueue {
+    stream: SendStream<Bytes>,
+    /// One permit for each byte of `QUEUE_LEN` that is free.
+    room: Arc<Semaphore>,
 }
 
-/// Queues the end of a body as far as the client's window has room. `h2` would take more, but the request must last
-/// for as long as bytes wait for the window, so that its connection does not count as idle.
-async fn send_end(stream: &mut SendStream<Bytes>, mut end: Bytes) -> Result<(), h2::Error> {
-    loop {
-        if !end.is_empty() {
-            await_room(stream, end.len()).await?;
+/// Piece of a body, which has room in the queue until `h2` drops it.
+struct QueuedPiece {
+    bytes: Bytes,
+    _room: OwnedSemaphorePermit,
+}
+
+impl SendQueue {
+    /// Queues a chunk in pieces. After the last one, waits until all are written, so that the request keeps its place
+    /// and can be revoked until then, and its connection does not count as idle.
+    async fn send(&mut self, mut chunk: Bytes, is_last: bool) -> Result<(), h2::Error> {
+        if is_last && chunk.is_empty() {
+            self.stream.send_data(Bytes::new(), true)?;
         }
-        let piece = end.split_to(stream.capacity().min(end.len()));
-        stream.send_data(piece, end.is_empty())?;
-        if end.is_empty() {
-            return Ok(());
+        while !chunk.is_empty() {
+            let bytes = chunk.split_to(chunk.len().min(PIECE_LEN));
+            let piece = QueuedPiece {
+                _room: self.await_room(bytes.len()).await?,
+                bytes,
+            };
+            let is_end = is_last && chunk.is_empty();
+            self.stream.send_data(Bytes::from_owner(piece), is_end)?;
+        }
+        if is_last {
+            for _ in 0..QUEUE_LEN / PIECE_LEN {
+                self.await_room(PIECE_LEN).await?.forget();
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes room for `len` bytes, and waits at most `PROGRESS_TIMEOUT` for it.
+    async fn await_room(&mut self, len: usize) -> Result<OwnedSemaphorePermit, h2::Error> {
+        let len = u32::try_from(len).expect("a piece has at most 64 KiB");
+        let room = Arc::clone(&self.room).acquire_many_owned(len);
+        tokio::select! {
+            biased;
+            room = timeout(PROGRESS_TIMEOUT, room) => {
+                Ok(room.map_err(|_| Reason::CANCEL)?.expect("the semaphore is never closed"))
+            }
+            reason = poll_fn(|cx| self.stream.poll_reset(cx)) => Err(reason?.into()),
         }
     }
 }
 
-/// Applies `PROGRESS_TIMEOUT`.
-async fn in_time(step: impl Future<Output = Result<(), h2::Error>>) -> Result<(), h2::Error> {
-    let result = timeout(PROGRESS_TIMEOUT, step).await;
-    result.map_err(|_| Reason::CANCEL)?
-}
-
-/// Claims `len` bytes, and waits until the client's window and the send buffer both have room for some.
-async fn await_room(stream: &mut SendStream<Bytes>, len: usize) -> Result<(), h2::Error> {
-    stream.reserve_capacity(len);
-    while stream.capacity() == 0 {
-        let room = poll_fn(|cx| stream.poll_capacity(cx)).await;
-        room.ok_or(Reason::STREAM_CLOSED)??;
+impl AsRef<[u8]> for QueuedPiece {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
     }
-    Ok(())
 }

@@ -121,6 +121,23 @@ async fn waiting_uploads_do_not_block_others_before_or_after_growth() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn uploads_take_no_memory_until_one_is_read() {
+    let tasks = Tasks::new();
+    let memory = WindowMemory::new(64 << 30);
+    let total_len = memory.free_len();
+    let sender = connect(false, &memory, &tasks).await;
+    for _ in 0..8 {
+        let sender = sender.clone();
+        tasks.spawn("waiting", async move {
+            upload(&sender, "/wait", MIB).await;
+        });
+    }
+    tokio::time::sleep(10 * ROUND_TRIP).await;
+    assert_eq!(memory.free_len(), total_len);
+    assert!(upload(&sender, "/read", 1_000).await < 5);
+}
+
+#[tokio::test(start_paused = true)]
 async fn connection_without_uploads_ends_once_it_holds_scarce_memory() {
     let tasks = Tasks::new();
     let memory = WindowMemory::new(1 << 30);
@@ -282,6 +299,30 @@ async fn response_lasts_until_its_last_bytes_fit_into_the_window() {
     let rest = download(&mut body, usize::MAX, Duration::ZERO).await;
     assert_eq!(first.unwrap() + rest.unwrap(), MIB);
     assert_eq!(*ended_count.borrow(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn response_lasts_until_the_socket_has_taken_it() {
+    let (mut client, server) = duplex(4096);
+    let settings = b"\0\0\0\x04\0\0\0\0\0";
+    let get = b"\0\0\x03\x01\x05\0\0\0\x01\x82\x86\x84";
+    let opening = [PREFACE, settings, get].concat();
+    client.write_all(&opening).await.unwrap();
+    let mut connection = h2::server::handshake(server).await.unwrap();
+    let (_request, reply) = connection.accept().await.unwrap().unwrap();
+    let tasks = Tasks::new();
+    tasks.spawn("server", async move { drop(connection.accept().await) });
+    // This fits into the client's window, but not into the socket.
+    let body = ConnectionActivity::default().watch(ResponseBody::full(vec![7_u8; 60_000]));
+    let now = cairn_types::time::Timestamp::default();
+    let mut send = pin!(response::send(reply, Response::new(body), now));
+
+    assert!(tokio::time::timeout(HEAD_TIMEOUT, &mut send).await.is_err());
+
+    tasks.spawn("client", async move {
+        drop(tokio::io::copy(&mut client, &mut tokio::io::sink()).await);
+    });
+    send.await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

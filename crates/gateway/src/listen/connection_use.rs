@@ -144,8 +144,8 @@ impl ConnectionUse {
         record.release_unused_places();
     }
 
-    /// Notes that the socket has taken everything that was written.
-    pub(super) fn note_flush(&self) {
+    /// Notes that no end of a response waits for the socket any more.
+    pub(crate) fn note_flush(&self) {
         let mut record = self.record.lock();
         record.unflushed_len = 0;
         record.release_unused_places();
