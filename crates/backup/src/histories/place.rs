@@ -185,8 +185,7 @@ impl Place {
             NoGroups,
             DiskNeed::Awake,
         )
-        .at_once()
-        .with_own_finding();
+        .at_once();
         let state = (&self, clock, is_responsible, seen, due);
         job.repeat(state, |(place, clock, is_responsible, seen, due), _| {
             Box::pin(async move {
@@ -198,14 +197,23 @@ impl Place {
                 if seen.replace(is_quiet) == Some(is_quiet) && clock.monotonic() < *due {
                     return Ok(Outcome::NotDue);
                 }
-                // The status has the obstacles, and the users of the place report its failures.
                 let checked = Box::pin(place.refusal(Access::Watch)).await;
                 *due = clock.monotonic() + polling::scaled(CHECK_INTERVAL);
-                checked.map_err(|error| Failure::of(&place.location, error))?;
+                checked.map_err(|error| place.failure(error))?;
                 Ok(Outcome::Done)
             })
         })
         .await;
+    }
+
+    /// Converts the error of a regular check. A backup and a tier have users that report it, but no finding depends on
+    /// the state directory.
+    fn failure(&self, error: io::Error) -> Failure {
+        let failure = Failure::of(&self.location, error);
+        match self.kind {
+            Kind::Backup | Kind::Tier(_) => failure.with_own_finding(),
+            Kind::StateDirectory => failure,
+        }
     }
 
     /// Returns the reason why the store must not access the place in this way now, if there is one.
@@ -476,5 +484,23 @@ fn as_io_error(error: anyhow::Error) -> io::Error {
     match error.downcast::<io::Error>() {
         Ok(cause) if cause.kind() == io::ErrorKind::Other && is_key_refusal(&cause) => cause,
         _ => io::Error::other(text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::places::Location;
+
+    #[test]
+    fn only_the_state_directory_fails_without_a_finding_of_its_own() {
+        let failure = |kind| {
+            let files = Location::Directory("/gone".into()).open();
+            let place = Place::new(kind, "/gone".to_owned(), files, &Arc::default());
+            place.failure(io::Error::other("broken"))
+        };
+        let plain = Failure::from("/gone: broken");
+        assert_eq!(failure(Kind::StateDirectory), plain);
+        assert_eq!(failure(Kind::Backup), plain.with_own_finding());
     }
 }
