@@ -247,6 +247,7 @@ async fn accept_requests(
         tokio::select! {
             // Reading a third of a window wakes this task, because `h2` then reopens the window.
             accepted = poll_fn(|cx| {
+                windows.widen(&activity.uploads, requests, &mut connection);
                 windows.adjust(&activity.uploads, &mut connection);
                 pin!(connection.accept()).poll(cx)
             }) => {
@@ -256,7 +257,7 @@ async fn accept_requests(
                 start(ReceivedBody::of_request(request, &activity.uploads), reply);
                 continue;
             }
-            () = activity.uploads.first_read() => continue,
+            () = activity.uploads.crowded() => continue,
             () = &mut silence => break,
             () = &mut displaced => break,
             _ = shutdown.changed(), if !is_closing => {}

@@ -51,10 +51,13 @@ impl Body for ReceivedBody {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
-        if let Some(upload) = &self.upload {
-            upload.begin_read();
+        let polled = self.stream.poll_data(cx);
+        if polled.is_pending()
+            && let Some(upload) = &self.upload
+        {
+            upload.record_wait();
         }
-        let Some(bytes) = ready!(self.stream.poll_data(cx)).transpose()? else {
+        let Some(bytes) = ready!(polled).transpose()? else {
             let trailers = ready!(self.stream.poll_trailers(cx))?;
             return Poll::Ready(trailers.map(Frame::trailers).map(Ok));
         };

@@ -5,7 +5,7 @@
 //! one [`WindowMemory`]. HTTP/2 cannot take a connection's window back, so the reservation ends with the connection.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use super::MAX_STREAMS;
+use crate::listen::ConnectionUse;
 
 /// Window of each stream of a new connection, in bytes.
 const INITIAL_STREAM_LEN: u32 = 256 * 1024;
@@ -50,9 +51,8 @@ pub(super) struct UploadMeter {
     read_len: AtomicU64,
     /// Number of request bodies that may hold a window.
     open_count: AtomicU32,
-    /// Whether an operation has begun to read a body. Until then, the client may have no right to upload.
-    is_read: AtomicBool,
-    first_read: Notify,
+    /// Signal that an operation waits for bytes, which other uploads may hold up.
+    crowded: Notify,
     /// Shortest round trip so far. Longer ones include the time in queues.
     round_trip: Mutex<Option<Duration>>,
 }
@@ -106,9 +106,9 @@ impl UploadMeter {
         self.read_len.load(Ordering::Relaxed)
     }
 
-    /// Returns once, when an operation begins to read a body. Cancel safe.
-    pub(super) async fn first_read(&self) {
-        self.first_read.notified().await;
+    /// Returns when the windows may have to be adjusted although no frame arrives. Cancel safe.
+    pub(super) async fn crowded(&self) {
+        self.crowded.notified().await;
     }
 
     pub(super) fn record_round_trip(&self, measured: Duration) {
@@ -123,9 +123,9 @@ impl OpenUpload {
         Self(Arc::clone(meter))
     }
 
-    pub(super) fn begin_read(&self) {
-        if !self.0.is_read.swap(true, Ordering::Relaxed) {
-            self.0.first_read.notify_one();
+    pub(super) fn record_wait(&self) {
+        if self.0.open_count.load(Ordering::Relaxed) > CLIENT_STREAMS {
+            self.0.crowded.notify_one();
         }
     }
 
@@ -168,23 +168,33 @@ impl Windows {
         self.stream_len * self.stream_count
     }
 
+    /// Adds a window for each open upload that has none, as far as memory is free. Does nothing until a request has shown
+    /// a signature or a right.
+    pub(super) fn widen<S>(
+        &mut self,
+        meter: &UploadMeter,
+        requests: &ConnectionUse,
+        connection: &mut Connection<S, Bytes>,
+    ) where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let open_count = meter.open_count.load(Ordering::Relaxed).min(MAX_STREAMS);
+        while self.stream_count < open_count
+            && requests.has_holder()
+            && fits(self.stream_len, self.stream_count + 1)
+            && let Some(reservation) = self.memory.reserve(self.stream_len)
+        {
+            self.stream_count += 1;
+            self.reservations.push(reservation);
+            connection.set_target_window_size(self.connection_len());
+        }
+    }
+
     /// Enlarges the windows of `connection` if they are about to limit its uploads, and memory is free.
     pub(super) fn adjust<S>(&mut self, meter: &UploadMeter, connection: &mut Connection<S, Bytes>)
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let open_count = meter.open_count.load(Ordering::Relaxed).min(MAX_STREAMS);
-        if open_count > self.stream_count
-            && meter.is_read.load(Ordering::Relaxed)
-            && fits(self.stream_len, open_count)
-            && let Some(reservation) = self
-                .memory
-                .reserve((open_count - self.stream_count) * self.stream_len)
-        {
-            self.stream_count = open_count;
-            self.reservations.push(reservation);
-            connection.set_target_window_size(self.connection_len());
-        }
         if self.measure_trip_len(meter) < u128::from(self.stream_len / 3) {
             return;
         }

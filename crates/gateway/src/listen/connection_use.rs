@@ -151,6 +151,11 @@ impl ConnectionUse {
         record.release_unused_places();
     }
 
+    /// Whether the latest request that was decided has shown a signature or a right.
+    pub(crate) fn has_holder(&self) -> bool {
+        self.state().holder.is_some()
+    }
+
     /// Whether the end of a response is still in the gateway's buffers.
     pub(crate) fn has_unflushed_bytes(&self) -> bool {
         self.record.lock().unflushed_len > 0
