@@ -193,6 +193,11 @@ impl Recording {
         record.is_aborted &= !is_last;
     }
 
+    /// Notes that the response was cut off, even if its last chunk has been counted.
+    pub(crate) fn note_abort(&self) {
+        self.facts().record.is_aborted = true;
+    }
+
     /// Notes the head of the response, which the client has to take next. Returns the log of the request's bucket.
     fn note_response(&self, response: &Response<ResponseBody>) -> Option<Arc<BucketLog>> {
         let now = self.stopwatch.enter(Phase::Client);

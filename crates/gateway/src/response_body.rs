@@ -132,6 +132,13 @@ impl ResponseBody {
         self.denial.take()
     }
 
+    /// Records that the client has not got all chunks that this body has produced.
+    pub(crate) fn note_abort(&self) {
+        if let Some(recording) = &self.recording {
+            recording.note_abort();
+        }
+    }
+
     /// Attaches the request's metrics, so that the bytes of this body are counted as they are sent.
     #[must_use]
     pub(crate) fn with_metrics(self, metrics: RequestMetrics) -> Self {

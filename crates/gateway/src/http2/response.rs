@@ -82,6 +82,7 @@ pub(super) async fn send(
             () = &mut denial => Err(Reason::CANCEL.into()),
         };
         if let Err(error) = sent {
+            body.body.note_abort();
             queue.stream.send_reset(Reason::INTERNAL_ERROR);
             return Err(error);
         }
@@ -110,6 +111,7 @@ impl SendQueue {
             self.stream.send_data(Bytes::new(), true)?;
         }
         while !chunk.is_empty() {
+            self.await_window().await?;
             let bytes = chunk.split_to(chunk.len().min(PIECE_LEN));
             let piece = QueuedPiece {
                 _room: self.await_room(bytes.len()).await?,
@@ -124,6 +126,21 @@ impl SendQueue {
             }
         }
         Ok(())
+    }
+
+    /// Waits at most `PROGRESS_TIMEOUT` until the client's window covers all queued bytes. `h2` serves the claims on the
+    /// connection's window in order, so a claim of more than one piece would starve the other streams.
+    async fn await_window(&mut self) -> Result<(), h2::Error> {
+        self.stream.reserve_capacity(1);
+        let window = async {
+            while self.stream.capacity() == 0 {
+                let grown = poll_fn(|cx| self.stream.poll_capacity(cx)).await;
+                grown.ok_or(Reason::STREAM_CLOSED)??;
+            }
+            Ok(())
+        };
+        let result = timeout(PROGRESS_TIMEOUT, window).await;
+        result.map_err(|_| Reason::CANCEL)?
     }
 
     /// Takes room for `len` bytes, and waits at most `PROGRESS_TIMEOUT` for it.

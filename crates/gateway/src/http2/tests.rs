@@ -10,6 +10,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex, split};
 use tokio::sync::{mpsc, watch};
 
 use super::*;
+use crate::listen::Holder;
+use crate::rate_limit::RateClass;
 
 const MIB: usize = 1 << 20;
 const ROUND_TRIP: Duration = Duration::from_millis(100);
@@ -35,25 +37,31 @@ async fn delay(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin
     tokio::join!(read, write);
 }
 
-/// Serves a connection. The path of a request selects whether its body is read, discarded, or left waiting.
+/// Serves a connection. The path of a request selects whether its body is read with or without a right, discarded,
+/// or left waiting.
 async fn serve(stream: DuplexStream, windows: Windows, tasks: Tasks) {
     let activity = Arc::new(ConnectionActivity::default());
     let (_shutdown_sender, shutdown) = watch::channel(());
+    let requests = Arc::new(ConnectionUse::unlimited());
     let start = |request: Request<ReceivedBody>, mut reply: SendResponse<Bytes>| {
+        let requests = Arc::clone(&requests);
         let active = ActiveRequest::start(&activity);
         tasks.spawn("stream", async move {
             let (head, mut body) = request.into_parts();
             match head.uri.path() {
                 "/wait" => std::future::pending().await,
                 "/discard" => body.stop_counting(),
-                _ => {}
+                "/unsigned" => {}
+                _ => {
+                    let holder = Holder::of_signer(&0, &0);
+                    requests.admit(holder, RateClass::Data).await.unwrap();
+                }
             }
             while body.frame().await.transpose().unwrap().is_some() {}
             reply.send_response(Response::new(()), true).unwrap();
             drop(active);
         });
     };
-    let requests = ConnectionUse::unlimited();
     let served = accept_requests(stream, windows, &activity, &requests, shutdown, start).await;
     served.unwrap();
 }
@@ -121,15 +129,15 @@ async fn waiting_uploads_do_not_block_others_before_or_after_growth() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn uploads_take_no_memory_until_one_is_read() {
+async fn uploads_take_no_memory_until_one_has_shown_a_right() {
     let tasks = Tasks::new();
     let memory = WindowMemory::new(64 << 30);
     let total_len = memory.free_len();
     let sender = connect(false, &memory, &tasks).await;
-    for _ in 0..8 {
+    for path in ["/wait"; 8].into_iter().chain(["/unsigned"]) {
         let sender = sender.clone();
         tasks.spawn("waiting", async move {
-            upload(&sender, "/wait", MIB).await;
+            upload(&sender, path, MIB).await;
         });
     }
     tokio::time::sleep(10 * ROUND_TRIP).await;
@@ -240,6 +248,7 @@ fn connection_is_busy_until_its_response_is_dropped() {
 /// Starts downloads of 1 MiB on one connection. Returns their bodies, and the number of responses that have ended.
 async fn start_downloads<const COUNT: usize>(
     tasks: &Tasks,
+    stream_window: u32,
     denied_after: Duration,
 ) -> ([RecvStream; COUNT], watch::Receiver<usize>) {
     let (client, server) = duplex(MIB);
@@ -260,7 +269,8 @@ async fn start_downloads<const COUNT: usize>(
         }
     });
     let mut settings = h2::client::Builder::new();
-    settings.initial_connection_window_size(4 << 20);
+    settings.initial_window_size(stream_window);
+    settings.initial_connection_window_size(4 * stream_window);
     let (mut sender, connection) = settings.handshake::<_, Bytes>(client).await.unwrap();
     tasks.spawn("client", async move { drop(connection.await) });
     let mut bodies = Vec::new();
@@ -290,7 +300,7 @@ async fn download(body: &mut RecvStream, len: usize, pause: Duration) -> Result<
 #[tokio::test(start_paused = true)]
 async fn response_lasts_until_its_last_bytes_fit_into_the_window() {
     let tasks = Tasks::new();
-    let ([mut body], ended_count) = start_downloads(&tasks, Duration::from_hours(1)).await;
+    let ([mut body], ended_count) = start_downloads(&tasks, 65_535, Duration::from_hours(1)).await;
     let first = download(&mut body, MIB - (96 << 10), Duration::ZERO).await;
 
     tokio::time::sleep(Duration::from_secs(10)).await;
@@ -329,7 +339,7 @@ async fn response_lasts_until_the_socket_has_taken_it() {
 async fn unread_response_is_reset_while_a_slow_one_goes_on() {
     let tasks = Tasks::new();
     let ([mut unread, mut slow], ended_count) =
-        start_downloads(&tasks, Duration::from_hours(1)).await;
+        start_downloads(&tasks, 65_535, Duration::from_hours(1)).await;
     let second = Duration::from_secs(1);
 
     let first = download(&mut slow, 128 << 10, second).await;
@@ -345,11 +355,30 @@ async fn unread_response_is_reset_while_a_slow_one_goes_on() {
 async fn denial_ends_a_response_that_waits_for_its_client() {
     let tasks = Tasks::new();
     let second = Duration::from_secs(1);
-    let ([mut body], ended_count) = start_downloads(&tasks, second).await;
+    let ([mut body], ended_count) = start_downloads(&tasks, 65_535, second).await;
 
     tokio::time::sleep(2 * second).await;
 
     assert_eq!(*ended_count.borrow(), 1);
     let error = download(&mut body, usize::MAX, Duration::ZERO).await;
     assert_eq!(error.unwrap_err().reason(), Some(Reason::INTERNAL_ERROR));
+}
+
+#[tokio::test(start_paused = true)]
+async fn downloads_share_the_window_of_their_connection() {
+    let tasks = Tasks::new();
+    let (mut bodies, _) = start_downloads::<16>(&tasks, 256 << 10, Duration::from_hours(1)).await;
+    // A link of 20 KiB a second, for all of them.
+    let link = tokio::sync::Mutex::new(());
+    let downloads = bodies.iter_mut().map(async |body| {
+        while let Some(piece) = body.data().await {
+            let len = piece.unwrap().len();
+            let _turn = link.lock().await;
+            let pause = Duration::from_millis(50) * u32::try_from(len >> 10).unwrap();
+            tokio::time::sleep(pause).await;
+            body.flow_control().release_capacity(len).unwrap();
+        }
+        body.is_end_stream()
+    });
+    assert_eq!(futures::future::join_all(downloads).await, [true; 16]);
 }
