@@ -9,7 +9,7 @@ use cairn_dev_tests::client::part_element;
 use cairn_dev_tests::connection::Response;
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::server::{Options, Server};
-use cairn_dev_tests::xml;
+use cairn_dev_tests::{wait, xml};
 use md5::{Digest as _, Md5};
 
 use crate::fixture::{BUCKET, runtime, six_disks};
@@ -189,13 +189,17 @@ fn reductions_are_pushed_down_unless_the_key_is_the_customers() {
         let url = format!("http://{}{}", options.s3, request.path);
         request.path = "/v2/sum".to_owned();
         let document = serde_json::json!({"interface_type": "s3", "url": url, "dtype": "int64"});
-        let response = send(&server, request.body(document.to_string()));
-        assert!(
-            response.body.windows(8).any(|bytes| bytes == sum),
-            "{form:?}"
-        );
+        let request = request.body(document.to_string());
         let expected = if form == Form::Customer { 0 } else { len };
-        let pushed_down = response.header("x-cairn-bytes-pushed-down").unwrap();
-        assert_eq!(pushed_down, expected.to_string(), "{form:?}");
+        // On a busy machine, the gateway reads the part of a late node itself.
+        let is_pushed_down_as_expected = || {
+            let response = send(&server, request.clone());
+            let has_sum = response.body.windows(8).any(|bytes| bytes == sum);
+            assert!(has_sum, "{form:?}");
+            let pushed_down = response.header("x-cairn-bytes-pushed-down").unwrap();
+            assert!(form != Form::Customer || pushed_down == "0");
+            pushed_down == expected.to_string()
+        };
+        assert!(wait::until(TIMEOUT, is_pushed_down_as_expected), "{form:?}");
     }
 }
