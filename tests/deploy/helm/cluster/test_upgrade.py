@@ -50,9 +50,12 @@ class PreviousReleaseTest(ReleaseTest):
         cls.release.values = values
 
     def with_added_secrets(self, state: Object) -> Object:
-        """Returns a lasting state from before the upgrade, with the Secrets that the upgrade has added."""
+        """Returns a lasting state from before the upgrade, with the Secrets that the upgrade has added.
+
+        That of the provisioning follows from the values, which now have further empty lists.
+        """
         secrets = self.release.lasting_state()["secrets"]
-        added = {name: secrets[name] for name in ("cairn-metrics", "cairn-storage-keys")}
+        added = {name: secrets[name] for name in ("cairn-metrics", "cairn-provisioning", "cairn-storage-keys")}
         return state | {"secrets": state["secrets"] | added}
 
     def assert_upgraded(self) -> None:
