@@ -196,7 +196,11 @@ impl Keeper {
             counted(contents.sample.len() as u64, "object")
         );
         let present_place = match self.find_missing(record, tier, &missing).await {
-            Ok(lost) if lost.len() < missing.len() && is_suspended(record, tier) => {
+            Ok(lost)
+                if lost.len() < missing.len()
+                    && is_suspended(record, tier)
+                    && self.is_copy().await? =>
+            {
                 "keeps them, but is not in use".to_owned()
             }
             Ok(lost) if lost.len() < missing.len() && self.may_be_trial().await? => {
@@ -213,6 +217,12 @@ impl Keeper {
         Ok(Some(format!(
             "{lack}, and the present place {present_place}: their versions will count as lost"
         )))
+    }
+
+    /// Whether the store was ever restored or copied, so that its original may still use its tiers.
+    async fn is_copy(&self) -> Result<bool, ChangeError> {
+        let history = History::load(&self.storage.records()).await?;
+        Ok(history.cause.is_some())
     }
 
     /// Whether the store is an unpromoted copy, which must be able to leave the tiers of its original.

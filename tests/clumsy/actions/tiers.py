@@ -85,8 +85,9 @@ def start_without_the_tier_and_remove_it(owner: Owner) -> None:
         owner.start()
         owner.expect(lambda status: status.reports({"tier-missing"}), "unnoticed", "the cold tier is not used")
         owner.must("storage-class", "unset", "GLACIER")
-        for change in (("unset", "tiers.cold"), ("set", f"tiers.cold.url=s3://{BUCKET}/empty")):
-            result = owner.machine.admin("config", *change, "--force", "--yes")
+        # With a yes, a restored or copied store may leave the tier to its original.
+        for change in (("unset", "tiers.cold", "--yes"), ("set", f"tiers.cold.url=s3://{BUCKET}/empty")):
+            result = owner.machine.admin("config", *change, "--force")
             expect_refusal(result, "tier cold", "archived", f"`config {change[0]}` cuts off the objects in the tier")
         owner.machine.stop()
         places.update(pins)
@@ -141,7 +142,7 @@ def lose_an_object_in_the_tier(owner: Owner) -> None:
     owner.must("storage-class", "unset", "GLACIER")
     with new_object(owner) as (key, content):
         point = back_up(owner)
-        owner.must("storage-class", "set", "GLACIER", "--tier", "cold")
+        owner.must("storage-class", "set", "GLACIER", "--tier", "cold", "--yes")
         await_archiving(owner, key)
         (copy,) = (name for name in set(owner.tier_objects()) - before if "/mark-" not in name)
         stored = owner.tier.client.request("GET", copy).content

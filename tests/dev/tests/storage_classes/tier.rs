@@ -232,8 +232,10 @@ fn tier_that_is_away_only_delays_the_work_and_outlasts_its_variables() {
         all_fail(server) && server.log().contains("set tiers.cold.url")
     });
     let empty_place = format!("tiers.cold.url=s3://{BUCKET}/empty");
-    let question = server.admin(&["config", "set", &empty_place]).stderr;
-    assert!(question.contains("--yes"), "{question}");
+    let refusal = server
+        .admin(&["config", "set", &empty_place, "--force", "--yes"])
+        .stderr;
+    assert!(refusal.contains("copy all objects"), "{refusal}");
     admin(
         server,
         &format!("config set tiers.cold.url=s3://{BUCKET}/copies"),
