@@ -21,6 +21,7 @@ use super::new_disks::is_new_disk;
 use super::server::Server;
 use super::wording;
 use crate::service::admin::LocalAdmin;
+use crate::service::checks::shared_disk;
 
 /// Findings that only the operator's decision ends.
 const UNDECIDED: [FindingKind; 3] = [
@@ -142,12 +143,19 @@ fn replace_disks(
         }
         if !is_new_disk(path, &present, server.arguments) {
             request_disk(name, present.contains(&path), dialog);
-        } else if dialog.propose(wording::replace_disk(path))? {
+            continue;
+        }
+        let others = present.iter().filter(|other| **other != path);
+        let sharing = others
+            .map(|other| [other.to_path_buf(), path.to_path_buf()])
+            .find_map(|pair| shared_disk(&pair));
+        let consent = sharing.is_some().then_some("--yes");
+        if dialog.propose(wording::replace_disk(path, sharing))? {
             server.create_directory(path)?;
             let old = disk.disk.to_string();
-            admin.query::<IgnoredAny>(&[
-                "admin", "disk", "replace", &old, "--path", name, "--json",
-            ])?;
+            let mut command = vec!["admin", "disk", "replace", &old, "--path", name, "--json"];
+            command.extend(consent);
+            admin.query::<IgnoredAny>(&command)?;
             dialog.show("The disk is replaced. `cairn admin repair --wait` follows the rebuild.");
         }
     }

@@ -68,12 +68,14 @@ pub(super) fn save_key(reason: &str) -> Proposal {
     }
 }
 
-/// Proposes to use the empty directory `path` in place of a lost disk.
-pub(super) fn replace_disk(path: &Path) -> Proposal {
+/// Proposes to use the empty directory `path` in place of a lost disk. `sharing` describes another directory on its disk.
+pub(super) fn replace_disk(path: &Path, sharing: Option<String>) -> Proposal {
     let path = path.display();
+    let mut losses = vec!["The lost disk is given up, even if it turns up again.".to_owned()];
+    losses.extend(sharing.map(|sharing| format!("{sharing}.")));
     Proposal {
         findings: vec![format!("A disk is lost, and {path} is an empty one.")],
-        losses: vec!["The lost disk is given up, even if it turns up again.".to_owned()],
+        losses,
         ..Proposal::new(
             "replace-disk",
             &format!("Use {path} in its place, and rebuild its data from the other disks."),
