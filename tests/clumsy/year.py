@@ -187,17 +187,13 @@ def forget_all_but_the_newest(owner: YearOwner) -> None:
     owner.must("backup", "forget", *sorted(owner.points())[:-1], "--yes")
 
 
-def lower_the_retention(owner: YearOwner) -> None:
-    """The schedule must delete nothing for this. Without a terminal, the next `backup now --wait` makes room."""
+def shorten_the_retention(owner: YearOwner) -> None:
+    """Neither the schedule nor `backup now` may delete a point for a lower setting. That needs a yes."""
     kept = owner.lasting_points()
     owner.must("config", "set", "backup.retention=1ms", "--unset", "backup.keep", "--yes")
-    owner.machine.admin("backup", "now")
+    owner.machine.admin("backup", "now", "--wait")
     if owner.watch(lambda _: kept - owner.points().keys(), SCHEDULE_SECONDS):
         raise Violation("retention", f"the schedule has deleted {sorted(kept - owner.points().keys())}")
-
-
-def shorten_the_retention(owner: YearOwner) -> None:
-    lower_the_retention(owner)
     owner.must("backup", "prune", "--shorten", "--yes")
 
 
@@ -218,7 +214,7 @@ def fill_the_destination(owner: YearOwner) -> None:
     if owner.machine.admin("backup", "now", "--wait").returncode:
         owner.expect_report(lambda report: report.reports(BACKUP_FINDINGS), "the full destination")
         owner.restore_point(last_good)
-        ways = (forget_all_but_the_newest, shorten_the_retention, enlarge_the_destination, lower_the_retention)
+        ways = (forget_all_but_the_newest, shorten_the_retention, enlarge_the_destination)
         owner.random.choice(ways)(owner)
         owner.back_up()
     enlarge_the_destination(owner)
