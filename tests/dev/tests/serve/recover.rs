@@ -104,6 +104,25 @@ fn backup_behind_a_private_ca_is_restored_and_goes_on() {
 }
 
 #[test]
+fn new_directory_on_a_disk_in_use_is_a_loss_that_the_yes_covers() {
+    let (scratch, mut options) = serve(2);
+    let server = start_with_objects(&options);
+    wait_until_safe(&server, 1);
+    assert!(server.terminate(TIMEOUT).success());
+    fs::remove_dir_all(&options.disks[1]).unwrap();
+    options.disks[1] = scratch.path().join("other");
+    fs::create_dir(&options.disks[1]).unwrap();
+    let server = Server::start(&options);
+
+    let new_disk = format!("--new-disk={}", options.disks[1].display());
+    let report = recover(&options, &["--yes", &new_disk], 0);
+
+    let losses = report["proposals"][0]["losses"].to_string();
+    assert!(losses.contains("both would fail together"), "{report}");
+    wait_until_safe(&server, 1);
+}
+
+#[test]
 fn only_a_new_disk_takes_the_place_of_a_lost_one_and_too_many_need_the_backup() {
     let (scratch, options) = serve(3);
     let place = scratch.path().join("backup");
