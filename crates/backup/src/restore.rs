@@ -30,6 +30,7 @@ mod tests;
 pub use cairn_census::restore::ReplacedStore;
 pub use copies::ReadableCopies;
 pub use directories::{NewDirectories, REPLACED_FOLDER, check_complete};
+pub use disks::TooFewDisks;
 pub use job::{OpenPlace, RestoreJob, last_restore};
 pub use metadata::{MetadataDraft, Outcome};
 pub use new_node::NodeContents;

@@ -8,7 +8,8 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 use cairn_backup::restore::{
-    MetadataDraft, Outcome, ReadableCopies, Restored, StoppedServer, new_target, salvage, unchanged,
+    MetadataDraft, Outcome, ReadableCopies, Restored, StoppedServer, TooFewDisks, new_target,
+    salvage, unchanged,
 };
 use cairn_cli::arguments::{
     FullRestoreArguments, RestoreArguments, SalvageArguments, TargetArguments,
@@ -101,8 +102,11 @@ pub(super) fn run(
     let restored = if let Some(directories) = directories {
         restore_server(&directories, &config, &environment, arguments)?
     } else {
-        let draft = block_on(Box::pin(prepare_node(&config, &environment, arguments)))??;
-        draft.finish(outcome(arguments))?
+        let draft = block_on(Box::pin(prepare_node(&config, &environment, arguments)))?;
+        if json && draft.as_ref().is_err_and(anyhow::Error::is::<TooFewDisks>) {
+            print(json, &serde_json::json!({"lacks_disks": true}), String::new)?;
+        }
+        draft?.finish(outcome(arguments))?
     };
     print(json, &restored, || restored.text())
 }

@@ -44,8 +44,9 @@ fn lost_majority_is_restored_from_the_disks_and_then_from_one_replica() {
     );
 
     let old = lose_metadata_nodes(&cluster);
-    let planned = restore(&cluster, "meta-2", &["--from-disks", "--dry-run"]);
+    let planned = restore(&cluster, "meta-2", &["--from-disks", "--dry-run", "--json"]);
     assert!(planned.status.success(), "{planned:?}");
+    assert_eq!(verdict(&planned), [Some(true), Some(false), Some(false)]);
     assert_eq!(
         fs::read_dir(directory(&cluster, "meta-2")).unwrap().count(),
         0
@@ -70,6 +71,12 @@ fn lost_majority_is_restored_from_the_disks_and_then_from_one_replica() {
     assert_eq!(statuses, [200; 6]);
     assert_readable(&runtime, &cluster, &kept);
     cluster.finish(&["from before the cluster was restored"]);
+}
+
+/// Returns the fields of a dry run by which `cairn-cluster recover` chooses a source.
+fn verdict(output: &std::process::Output) -> [Option<bool>; 3] {
+    let printed: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    ["has_disks", "is_damaged", "lacks_disks"].map(|field| printed[field].as_bool())
 }
 
 /// Loses all metadata nodes but `meta-2`, and starts the cluster from its replica.
@@ -115,6 +122,8 @@ fn disks_alone_restore_all_metadata_after_an_election_a_drain_and_the_loss_of_a_
         take_directory(&cluster, name, "old");
     }
 
+    let planned = restore(&cluster, "meta-2", &["--from-disks", "--dry-run", "--json"]);
+    assert_eq!(verdict(&planned), [None, None, Some(true)]);
     cluster.run(&["start", "storage-3", "storage-4"]);
     let restored = restore(&cluster, "meta-2", &["--from-disks"]);
     let text = String::from_utf8_lossy(&restored.stdout);

@@ -49,11 +49,11 @@ on() {
     replica_stamp) echo "$stamp"; return ;;
     list_backups*) echo '1000  2027-01-01T00:00:00Z  server 7d  3.0 MiB, 2 objects'; return ;;
     end_recovery*) echo '{"is_real": true}'; return ;;
-    *--from-disks\ --dry-run)
-        [[ -e m0.data && -e m1.data ]] || { echo 'found no disk'; return; }
-        echo 'Would restore it with the changes up to 2027-01-02T00:00:00Z.'; return ;;
-    *--from-replica\ --dry-run)
-        [[ $kind != intact && $kind != restored ]] || echo 'Would restore it with the changes up to 2027-01-03T00:00:00Z.'
+    *--from-disks\ --dry-run*)
+        [[ -e m0.data && -e m1.data ]] || { echo '{"lacks_disks": true}'; return; }
+        echo '{"until_ms": 1798848000000, "has_disks": true}'; return ;;
+    *--from-replica\ --dry-run*)
+        [[ $kind != intact && $kind != restored ]] || echo '{"until_ms": 1798934400000, "has_disks": true}'
         return ;;
     stop_enabled_roles) [ ! -e $1.runs ] || rm $1.runs ;;
     start_enabled_roles\ meta*) : >$1.runs; [ -z "$kind" ] || echo "$kind $stamp+" >$1.replica ;;

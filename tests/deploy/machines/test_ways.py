@@ -10,7 +10,7 @@ import unittest
 from pathlib import Path
 
 WAYS = Path(__file__).resolve().parents[3] / "deploy/package/cluster/parts/ways.sh"
-DRY_RUN = "Would restore cluster 7d from the disks: 37 log entries, with the changes up to 2027-01-02T07:49:30Z.\n"
+DRY_RUN = '{\n  "until_ms": 1798876170123,\n  "has_disks": %s,\n  "is_damaged": %s\n}\n'
 FIRST = "1000  2027-01-01T00:00:00Z  server 7d  3.0 MiB, 2 objects"
 SECOND = "2000  2027-01-02T00:00:00Z  server 7d  4.0 MiB, 3 objects"
 
@@ -220,11 +220,10 @@ class Ways(unittest.TestCase):
 
     def test_source_is_judged_by_its_dry_run(self) -> None:
         for output, judgment in {
-            DRY_RUN: "whole 2027-01-02T07:49:30Z",
-            DRY_RUN + "Loss: /meta is readable and newer than the backup\n": "whole 2027-01-02T07:49:30Z",
-            DRY_RUN + "Loss: the replica is damaged\n": "damaged 2027-01-02T07:49:30Z",
-            DRY_RUN + "Warning: no storage disk has joined this cluster\n": "",
-            "cairn: found no backup at the storage disks\n": "",
+            DRY_RUN % ("true", "false"): "whole 2027-01-02T07:49:30Z",
+            DRY_RUN % ("true", "true"): "damaged 2027-01-02T07:49:30Z",
+            DRY_RUN % ("false", "false"): "",
+            '{"lacks_disks": true}': "",
         }.items():
             self.assertEqual(call("judge_source", text=output), judgment, output)
 

@@ -18,6 +18,7 @@ mod store;
 pub(super) mod tests;
 
 pub use found::FoundDisks;
+pub(crate) use found::Obstacle;
 pub(crate) use placement::Placement;
 pub use service::offers::{collect_offers, offer};
 pub(crate) use store::DiskStore;

@@ -13,7 +13,12 @@ use futures::future::LocalBoxFuture;
 use super::copies::ReadableCopies;
 use super::metadata::MetadataDraft;
 use super::report::NewerBlob;
-use crate::places::disks::FoundDisks;
+use crate::places::disks::{FoundDisks, Obstacle};
+
+/// Failure of a restore because too few disks were found. It holds the whole message.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct TooFewDisks(String);
 
 impl MetadataDraft {
     /// Builds a draft of a cluster's node from the disks that the storage nodes offer. Changes that only `copies` have
@@ -49,8 +54,10 @@ pub(super) async fn build(
     let count = found.ids().len();
     let found = Arc::new(found);
     if count == 0 {
-        let reason = found.obstacle().await;
-        bail!(reason.unwrap_or_else(|| format!("found no disk: {advice}")));
+        match found.obstacle().await {
+            Some(obstacle @ Obstacle::Unreadable(_)) => bail!(obstacle),
+            _ => bail!(TooFewDisks(format!("found no disk: {advice}"))),
+        }
     }
     let unknown_key = found.unknown_keys().first().map(|key| {
         format!("files of the backup need master key {key}, which is not configured: add it to the file of master keys")
@@ -62,6 +69,9 @@ pub(super) async fn build(
         Err(error @ (BackupError::NotFound(_) | BackupError::Damaged { .. })) => {
             match (unknown_key, found.obstacle().await) {
                 (Some(reason), _) => bail!(reason),
+                (None, Some(obstacle @ Obstacle::TooFew { .. })) => {
+                    bail!(TooFewDisks(format!("{obstacle}: {advice}")))
+                }
                 (None, Some(obstacle)) => bail!("{obstacle}: {advice}"),
                 (None, None) => bail!("{error} (disks found: {count}): {advice}"),
             }
@@ -75,6 +85,7 @@ pub(super) async fn build(
     restored.losses.extend(unknown_key);
     match found.missing(&report.topology) {
         (missing, true) => {
+            restored.lacks_disks = true;
             let missing = describe_missing(&report.topology, &missing);
             restored
                 .losses
@@ -85,6 +96,7 @@ pub(super) async fn build(
             .warnings
             .push(describe_missing(&report.topology, &missing)),
     }
+    restored.is_damaged = !restored.losses.is_empty();
     let (blobs, are_all) = found.blobs_since(report.until).await;
     let newer = blobs.iter().map(|blob| NewerBlob {
         blob: blob.to_string(),

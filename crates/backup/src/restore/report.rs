@@ -32,6 +32,7 @@ const LISTED_BLOBS: usize = 10;
 
 /// Result of a restore of the metadata. Its serialized form is the output of `--json`.
 #[derive(Debug, Serialize)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Restored {
     /// Whether the metadata is that of `cairn serve`, and not of a cluster.
     #[serde(skip)]
@@ -44,6 +45,12 @@ pub struct Restored {
     pub(super) until_ms: u64,
     /// Index of the last restored entry, by group.
     last_indexes: Vec<u64>,
+    /// Whether any storage disk has joined the restored cluster.
+    has_disks: bool,
+    /// Whether changes that the source once had cannot be read. A newer copy elsewhere is a loss, but no damage.
+    pub(super) is_damaged: bool,
+    /// Whether so many disks are missing that they may hide newer changes.
+    pub(super) lacks_disks: bool,
     pub(super) losses: Vec<String>,
     pub(super) warnings: Vec<String>,
     dropped_buckets: Vec<String>,
@@ -81,6 +88,9 @@ impl Restored {
             snapshot_ms: report.snapshot.map(Timestamp::as_millis),
             until_ms: report.until.as_millis(),
             last_indexes: report.last_indexes.clone(),
+            has_disks: !report.topology.disks.is_empty(),
+            is_damaged: !report.losses.is_empty(),
+            lacks_disks: false,
             losses: report.losses.clone(),
             warnings: report.warnings.clone(),
             dropped_buckets: names(&report.dropped_buckets),

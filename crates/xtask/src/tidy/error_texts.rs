@@ -64,45 +64,9 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("import/src/secret.rs", "PRIVATE KEY", NO_ERROR),
 ];
 
-/// Script that chooses the source of a cluster's recovery by the output of `restore-metadata --dry-run`.
-const RECOVERY_SCRIPT: &str = "deploy/package/cluster/parts/ways.sh";
-
-/// Words that `RECOVERY_SCRIPT` searches for, each after the file below `crates/` that writes them.
-#[rustfmt::skip]
-const SCRIPT_SEARCHES: &[(&str, &str)] = &[
-    ("backup/src/places/disks/found.rs", " of its disks"),
-    ("backup/src/restore/copies.rs", "is readable and newer than the backup"),
-    ("backup/src/restore/disks.rs", "found no disk"),
-    ("backup/src/restore/disks.rs", "may hide newer changes"),
-    ("backup/src/restore/report.rs", "Would restore"),
-    ("backup/src/restore/report.rs", "with the changes up to "),
-    ("backup/src/restore/report.rs", "Loss"),
-    ("meta/src/restore.rs", "no storage disk has joined"),
-];
-
 /// Checks the code of all crates, without their tests and without these tools.
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
-    let mut found = check_with(tree, EXCEPTIONS);
-    found.extend(check_script(tree, SCRIPT_SEARCHES));
-    found
-}
-
-/// Finds words that only one of `RECOVERY_SCRIPT` and their writer still has.
-fn check_script(tree: &Tree, searches: &[(&str, &str)]) -> Vec<Finding> {
-    let script = tree.file(RECOVERY_SCRIPT).map_or("", |file| &file.text);
-    let mut found = Vec::new();
-    for (path, words) in searches {
-        let path = format!("crates/{path}");
-        let source = tree.file(&path).and_then(|file| file.source.as_ref());
-        let is_written = source.is_some_and(|source| source.literals().contains(words));
-        if !is_written || !script.contains(words) {
-            let message = format!(
-                "`{RECOVERY_SCRIPT}` depends on the words `{words}`: change both files and `tidy/error_texts.rs`"
-            );
-            found.push(Finding::at(&path, message));
-        }
-    }
-    found
+    check_with(tree, EXCEPTIONS)
 }
 
 fn check_with(tree: &Tree, exceptions: &[(&str, &str, &str)]) -> Vec<Finding> {
@@ -272,17 +236,6 @@ mod tests {
         ] {
             assert_eq!(count("crates/a/src/lib.rs", code, &[]), 0, "{code}");
         }
-    }
-
-    #[test]
-    fn words_that_the_script_searches_for_must_stay_in_both_files() {
-        let count = |script, code| {
-            let tree = Tree::made_of(&[(RECOVERY_SCRIPT, script), ("crates/a/src/lib.rs", code)]);
-            check_script(&tree, &[("a/src/lib.rs", "no disk")]).len()
-        };
-        assert_eq!(count("grep 'no disk'", r#"bail!("found no disk")"#), 0);
-        assert_eq!(count("grep 'no disk'", r#"bail!("lost") // no disk"#), 1);
-        assert_eq!(count("grep lost", r#"bail!("found no disk")"#), 1);
     }
 
     #[test]

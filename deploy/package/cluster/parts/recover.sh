@@ -290,10 +290,10 @@ compare_sources() {
     offer_disks
     stamp_void_replicas
     facts[source is_compared]=yes
-    from_disks=$(on "${metas[0]}" restore_metadata --from-disks --dry-run </dev/null 2>&1) || true
+    from_disks=$(on "${metas[0]}" restore_metadata --from-disks --dry-run --json </dev/null 2>/dev/null) || true
     sources+=$(judge_source <<<"$from_disks" | sed "s/$/ disks ${metas[0]}/")$'\n'
     for machine in $(machines_with has_metadata); do
-        output=$(on "$machine" restore_metadata --from-replica --dry-run </dev/null 2>&1) || true
+        output=$(on "$machine" restore_metadata --from-replica --dry-run --json </dev/null 2>/dev/null) || true
         sources+=$(judge_source <<<"$output" | sed "s/$/ replica $machine/")$'\n'
     done
     read -r state until source target < <(best_source <<<"$sources") || true
@@ -301,7 +301,8 @@ compare_sources() {
     way=metadata
     if lacks_disks <<<"$from_disks"; then facts[source lacks_disks]=yes; fi
     if [[ -z $source ]] || { [ -n "${facts[source lacks_disks]:-}" ] && ! has_flag --keep-disks; }; then
-        echo "The disks do not suffice: ${from_disks#cairn: }"
+        output=$(on "${metas[0]}" restore_metadata --from-disks --dry-run </dev/null 2>&1) || true
+        echo "The disks do not suffice: ${output#cairn: }"
         [ -z "$source" ] || echo "Without a backup, --keep-disks goes on with the objects that are left."
         way=backup
     fi

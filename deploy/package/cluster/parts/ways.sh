@@ -27,16 +27,14 @@ choose_way() {
     esac
 }
 
-# Reads the dry run of a restore of the metadata, and prints "whole TIME" or "damaged TIME". Prints nothing for an
-# unusable source, such as a cluster that empty nodes have just created.
+# Reads the JSON of a dry run of a restore of the metadata, and prints "whole TIME" or "damaged TIME". Prints nothing
+# for an unusable source, such as a cluster that empty nodes have just created.
 judge_source() {
-    local output time state=whole
+    local output state=whole
     output=$(cat)
-    time=$(sed -n 's/^Would restore .* with the changes up to \(.*\)\.$/\1/p' <<<"$output")
-    [[ -n $time && $output != *'no storage disk has joined'* ]] || return 0
-    # The newer copy that such a line names is a source of its own.
-    if grep '^Loss: ' <<<"$output" | grep -qv 'is readable and newer than the backup'; then state=damaged; fi
-    echo "$state $time"
+    [[ $output == *'"has_disks": true'* && $output =~ \"until_ms\":\ ([0-9]+) ]] || return 0
+    if [[ $output == *'"is_damaged": true'* ]]; then state=damaged; fi
+    TZ=UTC0 printf '%s %(%Y-%m-%dT%H:%M:%SZ)T\n' "$state" $((BASH_REMATCH[1] / 1000))
 }
 
 # Reads lines "STATE TIME SOURCE MACHINE", and prints the best: whole before damaged, then the newest, then a replica.
@@ -44,9 +42,9 @@ best_source() {
     LC_ALL=C sort --reverse --key 1,3 | sed -n '/./{p;q}'
 }
 
-# Succeeds if the dry run of a restore from the disks, on standard input, shows that the objects lack disks.
+# Succeeds if the JSON of a dry run of a restore from the disks, on standard input, shows that the objects lack disks.
 lacks_disks() {
-    grep -qE 'found no disk|needs [0-9]+ of its disks|may hide newer changes'
+    grep -qF '"lacks_disks": true'
 }
 
 # Reads the notes of the list of backups, and prints the number of the latest point, if the histories leave no doubt.

@@ -27,6 +27,16 @@ pub struct FoundDisks {
     inventory: Mutex<Inventory>,
 }
 
+/// Reason why files of the backup may be out of sight.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Obstacle {
+    #[error("cannot read the folder meta-backup of a disk ({0})")]
+    Unreadable(String),
+    /// No file has enough pieces on the disks that were found.
+    #[error("a backup exists, but needs {needed} of its disks, and only {found} were found")]
+    TooFew { found: usize, needed: usize },
+}
+
 impl FoundDisks {
     /// Lists disks of this machine. Blocks, as do all later calls of the result.
     pub(crate) async fn local(disks: Vec<OfflineDisk>, keys: KeyRing) -> Self {
@@ -58,20 +68,16 @@ impl FoundDisks {
         &self.unknown_keys
     }
 
-    /// Describes why files may be out of sight: a disk has failed, or too few disks have pieces of any file.
-    pub(crate) async fn obstacle(&self) -> Option<String> {
+    /// Returns the reason why files may be out of sight, if there is one.
+    pub(crate) async fn obstacle(&self) -> Option<Obstacle> {
         let inventory = self.inventory.lock().await;
         if let Some(failure) = &inventory.failure {
-            return Some(format!(
-                "cannot read the folder meta-backup of a disk ({failure})"
-            ));
+            return Some(Obstacle::Unreadable(failure.clone()));
         }
         let editions = inventory.files.values().flatten();
         let counts = editions.map(|(edition, holders)| (holders.len(), edition.profile.k()));
         let (found, needed) = counts.max().filter(|(found, needed)| found < needed)?;
-        Some(format!(
-            "a backup exists, but needs {needed} of its disks, and only {found} were found"
-        ))
+        Some(Obstacle::TooFew { found, needed })
     }
 
     /// Returns the disks of a topology that were not found, and whether they could hide whole files.
