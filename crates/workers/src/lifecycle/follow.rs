@@ -89,8 +89,7 @@ pub(super) async fn run(worker: &GroupWorker<'_>) {
             if follower.has_work() {
                 run.wait_next(Interval::NONE);
             }
-            let failure = worker.failure.lock().take();
-            match failure {
+            match worker.take_failure() {
                 Some(failure) => Err(failure),
                 // A scan that has failed has not been repeated yet.
                 None if clock.monotonic() < follower.scans_resume_at => Ok(Outcome::NotDue),

@@ -1,13 +1,13 @@
 //! Access to one data group: its time, the rules of its buckets, and decisions.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{Feeds, MutateError, QueryError, Schedule};
 use cairn_lifecycle::{Conditions, Configuration, Destination, Evaluation};
 use cairn_runtime::jobs::Failure;
-use cairn_runtime::{Mutex, millis};
+use cairn_runtime::{Mutex, error_chain, millis};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{GroupStatus, KeyAction, KeyDecision};
@@ -19,7 +19,7 @@ use cairn_types::version::Versioning;
 
 use super::backlog::Backlog;
 use super::pacer::Pacer;
-use super::queues::Queues;
+use super::queues::{BucketKey, Queues};
 use super::{Lifecycle, ProcessLimits, RETRY_INTERVAL};
 
 /// Maximum number of buckets whose rules are cached for a group.
@@ -39,7 +39,10 @@ pub(super) struct GroupWorker<'a> {
     /// Ranges with keys whose decisions failed. The next poll adds them to the backlog again.
     pub(super) failed: Mutex<Backlog>,
     /// Newest failure of any task, which the next run of the job returns.
-    pub(super) failure: Mutex<Option<Failure>>,
+    failure: Mutex<Option<Failure>>,
+    /// Keys whose jobs have failed and are being repeated. The job fails for as long as there is one, because a
+    /// repetition with a long transfer outlasts many runs.
+    pub(super) failing_keys: Mutex<BTreeMap<BucketKey, Failure>>,
     /// Latest known status of the group, which has its clock.
     status: Mutex<GroupStatus>,
     /// Possibly outdated rules. Their guards keep decisions by old rules from being applied.
@@ -84,6 +87,7 @@ impl<'a> GroupWorker<'a> {
             pacer: Pacer::new(process.meta.clock().clone(), &limits.requests),
             failed: Mutex::default(),
             failure: Mutex::default(),
+            failing_keys: Mutex::default(),
             status: Mutex::default(),
             rules: Mutex::default(),
         }
@@ -256,6 +260,21 @@ impl<'a> GroupWorker<'a> {
         *self.failure.lock() = Some(Failure::of(format!("group {}", self.group), error));
         self.count_failure("metadata");
         tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+
+    /// Like `recover`, for the job of a key, which counts as failing until it removes the key from `failing_keys`.
+    pub(super) async fn recover_key(&self, key: &BucketKey, error: StepError) {
+        if !matches!(error.refusal(), Some(Refusal::SettingsChanged)) {
+            let failure = Failure::of(format!("group {}", self.group), error_chain(&error));
+            self.failing_keys.lock().insert(key.clone(), failure);
+        }
+        self.recover(error).await;
+    }
+
+    /// Returns the failure that the current run of the job reports, if any.
+    pub(super) fn take_failure(&self) -> Option<Failure> {
+        let newest = self.failure.lock().take();
+        newest.or_else(|| self.failing_keys.lock().values().next().cloned())
     }
 
     pub(super) fn count_failure(&self, step: &str) {

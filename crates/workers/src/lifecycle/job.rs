@@ -63,10 +63,11 @@ pub(super) async fn run(worker: &GroupWorker<'_>, key: BucketKey) {
     };
     while let Some(claim) = worker.queues.claim(job.key.clone()) {
         match Box::pin(job.work_and_reschedule(claim)).await {
-            Err(error) if !error.is_bucket_gone() => worker.recover(error).await,
-            _ => return,
+            Err(error) if !error.is_bucket_gone() => worker.recover_key(&job.key, error).await,
+            _ => break,
         }
     }
+    worker.failing_keys.lock().remove(&job.key);
 }
 
 impl Job<'_> {
