@@ -68,7 +68,7 @@ impl Cluster {
     pub(crate) async fn start(hours: i64) -> Self {
         let metrics = Metrics::new();
         let tasks = Tasks::new();
-        let metadata = Metadata::new();
+        let metadata = Metadata::new(SystemClock::shared());
         let directory = tempfile::tempdir().unwrap();
         let paths = ["a", "b", "c"].map(|name| directory.path().join(name));
         let mut setup = StorageSetup::new(paths);

@@ -4,6 +4,7 @@
 mod store;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use cairn_cluster_client::TopologyCache;
 use cairn_dev_tests::lifecycle::{EXPIRE_NOW, expire_after, prefix_rule, rule};
@@ -231,6 +232,26 @@ async fn long_history_shrinks_while_its_key_is_written() {
     }
     store.wait_for(Store::ids, &newest).await;
     assert_eq!(store.counters().await, [1, 4, 12]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn job_fails_without_a_break_while_the_work_on_a_key_is_repeated() {
+    let store = Store::start().await;
+    store.change(VERSIONED).await;
+    for _ in 0..1100 {
+        store.put("key").await;
+    }
+    let refuses_actions = &store.metadata.refuses_actions;
+    refuses_actions.store(true, Ordering::SeqCst);
+    store.set_rules(&[rule("", &expire_noncurrent(None))]).await;
+    until("the job fails", async || store.has_failing_job().await).await;
+    for _ in 0..20 {
+        sleep(DAY / 10).await;
+        assert!(store.has_failing_job().await);
+    }
+
+    refuses_actions.store(false, Ordering::SeqCst);
+    until("the job works", async || !store.has_failing_job().await).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use cairn_cluster_client::Blobs;
 use cairn_rpc::proto::meta::{BackupStatus, GroupStatus};
-use cairn_runtime::{Mutex, SystemClock};
+use cairn_runtime::{Mutex, SharedClock};
 use cairn_testkit::catalog_node::CatalogNode;
 use cairn_testkit::metadata_service::{MetadataNode, NodeReply};
 use cairn_types::id::GroupId;
+use cairn_types::namespace::data::LifecycleMutation;
 use cairn_types::namespace::{
     DataMutation, DataQuery, DataReply, DataView, Mutation, MutationRequest, Query, Refusal, Reply,
     RootQuery, View,
@@ -26,6 +27,8 @@ pub(crate) struct Metadata {
     pub(crate) skips_condemning: Arc<AtomicBool>,
     /// Whether condemning is refused, as on a full disk.
     pub(crate) refuses_condemning: Arc<AtomicBool>,
+    /// Whether lifecycle decisions with actions are refused.
+    pub(crate) refuses_actions: Arc<AtomicBool>,
     /// Number of pages of blobs, of two blobs each, after which this query is refused; `None` for no limits.
     pub(crate) pages_left: Arc<Mutex<Option<u32>>>,
     /// Time that each page of blobs takes.
@@ -40,12 +43,13 @@ pub(crate) struct Metadata {
 }
 
 impl Metadata {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(clock: SharedClock) -> Self {
         Self {
-            node: CatalogNode::new(SystemClock::shared()),
+            node: CatalogNode::new(clock),
             loses_horizons: Arc::default(),
             skips_condemning: Arc::default(),
             refuses_condemning: Arc::default(),
+            refuses_actions: Arc::default(),
             pages_left: Arc::default(),
             page_delay: Arc::default(),
             lacks_digests: Arc::default(),
@@ -77,6 +81,15 @@ impl MetadataNode for Metadata {
             }
             Mutation::Data(DataMutation::CondemnBlobs { .. })
                 if self.refuses_condemning.load(Ordering::SeqCst) =>
+            {
+                let result = Err(Refusal::MetadataDiskFull);
+                return Ok(NodeReply { result, index: 0 });
+            }
+            Mutation::Data(DataMutation::Lifecycle(LifecycleMutation::Decide {
+                decisions,
+                ..
+            })) if self.refuses_actions.load(Ordering::SeqCst)
+                && decisions.iter().any(|one| !one.actions.is_empty()) =>
             {
                 let result = Err(Refusal::MetadataDiskFull);
                 return Ok(NodeReply { result, index: 0 });

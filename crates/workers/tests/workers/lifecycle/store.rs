@@ -11,11 +11,12 @@ use cairn_dev_tests::lifecycle::{expire_after, rule};
 use cairn_dev_tests::metrics::Scrape;
 use cairn_engine::{Config, Dependencies, Engine};
 use cairn_lifecycle::Day;
-use cairn_runtime::{CpuPool, Metrics, Tasks};
+use cairn_runtime::{CpuPool, Metrics, Tasks, jobs};
 use cairn_s3::dialect::Dialect;
 use cairn_s3::xml::lifecycle::parse_lifecycle;
 use cairn_testkit::catalog_node::TimerClock;
-use cairn_testkit::cluster::{self, create_bucket, shard_client};
+use cairn_testkit::cluster::{ClusterSetup, create_bucket, shard_client};
+use cairn_testkit::metadata_service::serve;
 use cairn_testkit::wait::until;
 use cairn_types::etag::ETag;
 use cairn_types::id::VersionId;
@@ -31,11 +32,14 @@ use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::{Context, SubscriberExt};
 
+use crate::metadata::Metadata;
+
 pub(super) const DAY: Duration = Duration::from_millis(500);
 
 /// Clients of one bucket, and the worker of its cluster.
 pub(super) struct Store {
     pub(super) bucket: Arc<BucketEntry>,
+    pub(super) metadata: Metadata,
     pub(super) meta: MetaClient,
     pub(super) buckets: Buckets,
     pub(super) objects: Objects,
@@ -59,13 +63,17 @@ impl Store {
     pub(super) async fn start() -> Self {
         let log = tracing_subscriber::registry().with(PanicOnError);
         let tasks = Tasks::new();
-        let meta = cluster::start(TimerClock::shared(), &tasks).await;
+        let clock = TimerClock::shared();
+        let metadata = Metadata::new(Arc::clone(&clock));
+        let channel = serve(metadata.clone(), &tasks);
+        let meta = ClusterSetup::default().create(channel, clock).await;
         let buckets = Buckets::new(meta.clone());
         let mut store = Self {
             bucket: create_bucket(&buckets, "bucket").await,
             objects: Objects::new(buckets.clone()),
             uploads: Uploads::new(buckets.clone()),
             buckets,
+            metadata,
             meta,
             metrics: Metrics::new(),
             worker: Tasks::new(),
@@ -195,6 +203,11 @@ impl Store {
     pub(super) async fn wait_for_metric(&self, name: &str, least: u64) {
         let what = format!("{name} is {least}");
         until(&what, async || self.metric(name) >= least).await;
+    }
+
+    pub(super) async fn has_failing_job(&self) -> bool {
+        let jobs = self.worker.with_jobs(async { jobs::list() }).await;
+        jobs.iter().any(|job| job.is_failing)
     }
 
     /// Returns a counter of the worker, which must still run.
