@@ -227,6 +227,9 @@ class Ways(unittest.TestCase):
         }.items():
             self.assertEqual(call("judge_source", text=output), judgment, output)
 
+    def test_dry_run_without_the_fields_is_not_taken_for_an_unusable_source(self) -> None:
+        self.assertEqual(call("eval", "judge_source || echo refused", text='{"until_ms": 1000}'), "refused")
+
     def test_whole_and_new_source_is_best(self) -> None:
         for best, other in (
             ("whole 2027-01-01 disks a", "damaged 2027-01-02 replica b"),

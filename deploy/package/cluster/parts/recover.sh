@@ -281,6 +281,11 @@ list_backups() {
     on "${metas[0]}" list_backups "$from" "$ca" "${bucket[@]}" <"${secret_file:-/dev/null}"
 }
 
+fail_for_release() {
+    fail "$1 has an older release of Cairn, whose copies this script cannot compare." \
+        "Nothing was rebuilt. Recover with the cairn-cluster of that release"
+}
+
 # Stops the cluster, and sets `way` to metadata, with its `source`, `target` and `until`, or else to backup.
 compare_sources() {
     local machine from_disks output sources='' state
@@ -291,10 +296,12 @@ compare_sources() {
     stamp_void_replicas
     facts[source is_compared]=yes
     from_disks=$(on "${metas[0]}" restore_metadata --from-disks --dry-run --json </dev/null 2>/dev/null) || true
-    sources+=$(judge_source <<<"$from_disks" | sed "s/$/ disks ${metas[0]}/")$'\n'
+    state=$(judge_source <<<"$from_disks") || fail_for_release "${metas[0]}"
+    sources+=${state:+$state disks ${metas[0]}}$'\n'
     for machine in $(machines_with has_metadata); do
         output=$(on "$machine" restore_metadata --from-replica --dry-run --json </dev/null 2>/dev/null) || true
-        sources+=$(judge_source <<<"$output" | sed "s/$/ replica $machine/")$'\n'
+        state=$(judge_source <<<"$output") || fail_for_release "$machine"
+        sources+=${state:+$state replica $machine}$'\n'
     done
     read -r state until source target < <(best_source <<<"$sources") || true
     facts[source state]=$state

@@ -28,10 +28,12 @@ choose_way() {
 }
 
 # Reads the JSON of a dry run of a restore of the metadata, and prints "whole TIME" or "damaged TIME". Prints nothing
-# for an unusable source, such as a cluster that empty nodes have just created.
+# for an unusable source, such as a cluster that empty nodes have just created. Fails if the fields are missing,
+# because a good source must not pass for an unusable one.
 judge_source() {
     local output state=whole
     output=$(cat)
+    [[ $output != *'"until_ms"'* || $output == *'"has_disks"'* ]] || return 1
     [[ $output == *'"has_disks": true'* && $output =~ \"until_ms\":\ ([0-9]+) ]] || return 0
     if [[ $output == *'"is_damaged": true'* ]]; then state=damaged; fi
     TZ=UTC0 printf '%s %(%Y-%m-%dT%H:%M:%SZ)T\n' "$state" $((BASH_REMATCH[1] / 1000))
