@@ -23,6 +23,7 @@
 //! - `dedicated` is a second tokio runtime, for work that the load of the main one must not delay.
 //! - `locks` wraps the standard locks, so that a panic does not poison them.
 //! - `slots` shares a bounded resource, so that no caller can take all of it.
+//! - `illness` judges by its work whether a disk, a node or a link is ill.
 //!
 //! The operating system:
 //!
@@ -59,6 +60,7 @@ pub mod disk_sleep;
 mod error_chain;
 pub mod file_system;
 pub mod huge_pages;
+pub mod illness;
 pub mod jobs;
 mod locks;
 pub mod log_filter;
