@@ -96,19 +96,19 @@ fn limit_files(groups: &str) -> Vec<PathBuf> {
         let (Some(controllers), Some(path)) = (fields.next(), fields.next()) else {
             continue;
         };
-        let (root, file) = if controllers.is_empty() {
-            ("/sys/fs/cgroup", "memory.max")
+        let (root, names): (_, &[&str]) = if controllers.is_empty() {
+            // Above `memory.high`, the kernel throttles the process instead of ending it.
+            ("/sys/fs/cgroup", &["memory.max", "memory.high"])
         } else if controllers.split(',').any(|name| name == "memory") {
-            ("/sys/fs/cgroup/memory", "memory.limit_in_bytes")
+            ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"])
         } else {
             continue;
         };
         let relative = Path::new(path.trim_start_matches('/'));
-        files.extend(
-            relative
-                .ancestors()
-                .map(|group| Path::new(root).join(group).join(file)),
-        );
+        for group in relative.ancestors() {
+            let directory = Path::new(root).join(group);
+            files.extend(names.iter().map(|name| directory.join(name)));
+        }
     }
     files
 }
@@ -173,8 +173,11 @@ mod tests {
             paths("0::/a/b\n"),
             [
                 "/sys/fs/cgroup/a/b/memory.max",
+                "/sys/fs/cgroup/a/b/memory.high",
                 "/sys/fs/cgroup/a/memory.max",
-                "/sys/fs/cgroup/memory.max"
+                "/sys/fs/cgroup/a/memory.high",
+                "/sys/fs/cgroup/memory.max",
+                "/sys/fs/cgroup/memory.high"
             ]
         );
         assert_eq!(
