@@ -41,6 +41,8 @@ trait DeviceFiles {
     fn resolve(&self, path: &Path) -> Option<PathBuf>;
     /// Returns the paths of the entries of a directory; none if it does not exist.
     fn entries(&self, path: &Path) -> Vec<PathBuf>;
+    /// Returns the content of a file; `None` if it cannot be read.
+    fn text(&self, path: &Path) -> Option<String>;
 }
 
 struct LocalFiles;
@@ -154,6 +156,10 @@ impl DeviceFiles for LocalFiles {
         let entries = fs::read_dir(path).into_iter().flatten().flatten();
         entries.map(|entry| entry.path()).collect()
     }
+
+    fn text(&self, path: &Path) -> Option<String> {
+        fs::read_to_string(path).ok()
+    }
 }
 
 /// Returns the id of the mount that a path leads to. Comparing paths would miss mounts that hide others.
@@ -166,11 +172,17 @@ fn mount_id(path: &Path) -> Option<String> {
 
 /// Returns the paths in `/sys` of all devices of the btrfs that was mounted from the device file `source`.
 fn btrfs_devices(files: &dyn DeviceFiles, source: &Path) -> Vec<PathBuf> {
-    // A container has no device files.
+    // Containers and units with `PrivateDevices` have no device files.
     let source = files.resolve(source).unwrap_or_else(|| source.to_owned());
+    let is_source = |device: &PathBuf| match source.strip_prefix("/dev/mapper") {
+        Ok(name) => files
+            .text(&device.join("dm/name"))
+            .is_some_and(|mapped| Path::new(mapped.trim_end()) == name),
+        Err(_) => device.file_name() == source.file_name(),
+    };
     let file_systems = files.entries(Path::new("/sys/fs/btrfs")).into_iter();
     let mut devices = file_systems.map(|one| files.entries(&one.join("devices")));
-    let found = devices.find(|all| all.iter().any(|one| one.file_name() == source.file_name()));
+    let found = devices.find(|all| all.iter().any(is_source));
     found.unwrap_or_default()
 }
 
@@ -211,7 +223,7 @@ mod tests {
 12 0 0:60 / /memory rw - tmpfs tmpfs rw
 13 0 8:99 / /hidden rw - ext4 /dev/root rw";
 
-    /// Each path of a machine, with its target if it is a link.
+    /// Each path of a machine, with its target if it is a link, or with its content.
     const FILES: [(&str, &str); 19] = [
         ("/sys/dev/block/8:1", "/block/sda/sda1"),
         ("/sys/dev/block/8:2", "/block/sda/sda2"),
@@ -227,7 +239,7 @@ mod tests {
         ("/block/md1/slaves/sda3", "/block/sda/sda3"),
         ("/block/md0/slaves/sdc", "/block/sdc"),
         ("/block/md0/slaves/sdd", "/block/sdd"),
-        ("/dev/mapper/secret", "/dev/dm-1"),
+        ("/sys/fs/btrfs/id/devices/dm-1/dm/name", "secret\n"),
         ("/block/dm-1/slaves/sde", "/block/sde"),
         ("/sys/fs/btrfs/id", ""),
         ("/sys/fs/btrfs/id/devices/dm-1", "/block/dm-1"),
@@ -245,6 +257,10 @@ mod tests {
         fn entries(&self, path: &Path) -> Vec<PathBuf> {
             let all = FILES.iter().map(|one| PathBuf::from(one.0));
             all.filter(|one| one.parent() == Some(path)).collect()
+        }
+
+        fn text(&self, path: &Path) -> Option<String> {
+            Some(self.resolve(path)?.to_str()?.to_owned())
         }
     }
 
