@@ -1,7 +1,8 @@
 """A hard disk to count on: ext4 on a loop device, whose image a FUSE process serves at a hard disk's pace.
 
 The disk serves one request at a time, in the order of arrival, and has no cache. Every request that does not start
-where the last one ended costs a whole seek. So it is slower than a real disk, which reorders its queue.
+where the last one ended costs a seek: the arm moves to another track, and the platter turns until the sector arrives.
+So it is slower than a real disk, which reorders its queue.
 """
 
 import ctypes
@@ -18,7 +19,9 @@ from disks import Disk, shell
 from fusepy import FUSE, FuseOSError, Operations
 from waiting import wait_until
 
+# Mean time of a seek, of which half a turn at 7,200 rpm is spent waiting for the sector.
 SEEK_SECONDS = 0.008
+TURN_SECONDS = 60 / 7200
 BYTES_PER_SECOND = 150e6
 # A request that follows within this time counts as queued, so that FUSE's own delay does not slow a long transfer.
 OVERHEAD_SECONDS = 0.001
@@ -51,6 +54,13 @@ class Counters(ctypes.Structure):
     _fields_ = (("seeks", ctypes.c_int64 * 2), ("bytes", ctypes.c_int64 * 2), ("slowdown", ctypes.c_double))
 
 
+def seek_seconds(head: int, offset: int, start: float) -> float:
+    """Returns the time until the head reaches `offset`, for a seek that begins at `start` in the disk's own time."""
+    track, angle = divmod(offset / BYTES_PER_SECOND, TURN_SECONDS)
+    arm = 0 if track == head / BYTES_PER_SECOND // TURN_SECONDS else SEEK_SECONDS - TURN_SECONDS / 2
+    return arm + (angle - start - arm) % TURN_SECONDS
+
+
 class Platter(Operations):
     """File system with the one file `image`."""
 
@@ -78,14 +88,15 @@ class Platter(Operations):
         return os.pwrite(self.file, content, offset)
 
     def transfer(self, offset: int, size: int, *, is_write: bool) -> None:
-        seeks, self.head = int(offset != self.head), offset + size
+        head, self.head = self.head, offset + size
+        seeks = int(offset != head)
         self.counters.seeks[is_write] += seeks
         self.counters.bytes[is_write] += size
-        if self.counters.slowdown:
+        if slowdown := self.counters.slowdown:
             now = time.monotonic()
-            start = now if seeks else now - OVERHEAD_SECONDS
-            seconds = (seeks * SEEK_SECONDS + size / BYTES_PER_SECOND) * self.counters.slowdown
-            self.busy_until = max(self.busy_until, start) + seconds
+            start = max(self.busy_until, now if seeks else now - OVERHEAD_SECONDS)
+            seconds = seeks * seek_seconds(head, offset, start / slowdown) + size / BYTES_PER_SECOND
+            self.busy_until = start + seconds * slowdown
             time.sleep(max(0, self.busy_until - now))
 
 

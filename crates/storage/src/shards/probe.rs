@@ -25,11 +25,10 @@ const READS: u32 = 16;
 /// Time after which no further sync, or no further read, is added to a probe.
 const SERIES_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// Time of the fastest sync that marks a hard disk: it waits for the platter at least once. The kernel's flag
-/// `rotational` is wrong for many virtual disks.
+/// Time of a repeated sync that marks a hard disk. The kernel's flag `rotational` is wrong for many virtual disks.
 const HARD_DISK_SYNC: Range<Duration> = Duration::from_millis(4)..Duration::from_millis(40);
 
-/// Time in milliseconds between the probes of a hard disk. Each has only one sync and one read.
+/// Time in milliseconds between the probes of a hard disk. Each has only one read.
 const HARD_DISK_INTERVAL_MS: u64 = 15_000;
 
 /// Results of the latest probes.
@@ -42,13 +41,26 @@ struct ProbeHistory {
     times: VecDeque<(Duration, Duration)>,
     /// Bytes that clients had read and written by the last probe.
     traffic_bytes: u64,
-    /// Time of the fastest sync since the disk was opened.
+    /// Lowest [`SeriesTimes::repeated`] of the syncs since the disk was opened.
     fastest_sync: Option<Duration>,
     /// End of the last probe, in milliseconds of the monotonic clock.
     probed_at: u64,
 }
 
+/// Times of a series of equal operations.
+#[derive(Debug, Clone, Copy)]
+struct SeriesTimes {
+    mean: Duration,
+    /// Mean of the operations after the first, if there were any. A lone sync waits for any part of a platter's turn,
+    /// but one that follows at once waits for a whole turn.
+    repeated: Option<Duration>,
+}
+
 impl ProbeHistory {
+    fn add_syncs(&mut self, syncs: SeriesTimes) {
+        self.fastest_sync = self.fastest_sync.into_iter().chain(syncs.repeated).min();
+    }
+
     fn is_hard_disk(&self) -> bool {
         self.fastest_sync
             .is_some_and(|time| HARD_DISK_SYNC.contains(&time))
@@ -102,7 +114,7 @@ impl Core {
     /// disk is left alone. Blocks.
     pub(super) fn probe_if_due(&self) {
         let traffic_bytes = self.metrics.read_bytes.get() + self.metrics.written_bytes.get();
-        let (is_due, is_hard_disk) = {
+        let is_due = {
             let mut history = self.probes.lock();
             let is_hard_disk = history.is_hard_disk();
             if is_hard_disk && self.monotonic() < history.probed_at + HARD_DISK_INTERVAL_MS {
@@ -112,14 +124,14 @@ impl Core {
             let mut times = history.times.iter();
             let was_slow =
                 times.any(|(sync, read)| *sync.max(read) >= Latency::recovered(is_hard_disk));
-            (earlier_bytes != traffic_bytes || was_slow, is_hard_disk)
+            earlier_bytes != traffic_bytes || was_slow
         };
         if !is_due || self.check_not_read_only().is_err() {
             return;
         }
-        let syncs = if is_hard_disk { 1 } else { SYNCS };
-        let (sync, fastest) = match self.time_series(syncs, || self.disk.probe_sync()) {
-            Ok(time) => time,
+        let now = || self.clock.monotonic();
+        let syncs = match time_series(SYNCS, now, || self.disk.probe_sync()) {
+            Ok(times) => times,
             Err(error) => {
                 self.handle_write_error("sync the probe file", &error);
                 return;
@@ -127,13 +139,15 @@ impl Core {
         };
         let reads = {
             let mut history = self.probes.lock();
-            history.fastest_sync = Some(fastest.min(history.fastest_sync.unwrap_or(fastest)));
+            history.add_syncs(syncs);
             if history.is_hard_disk() { 1 } else { READS }
         };
         // A bad sector under the probe file does not make the disk fail.
-        let Ok((read, _)) = self.time_series(reads, || self.disk.probe_read()) else {
+        let Ok(reads) = time_series(reads, now, || self.disk.probe_read()) else {
             return;
         };
+        let sync = syncs.mean;
+        let read = reads.mean;
         self.metrics.probe_sync.set(gauge_value(sync.as_micros()));
         self.metrics.probe_read.set(gauge_value(read.as_micros()));
         let mut history = self.probes.lock();
@@ -143,26 +157,28 @@ impl Core {
         history.times.push_back((sync, read));
         history.probed_at = self.monotonic();
     }
+}
 
-    /// Runs an operation up to `count` times, and returns its mean and its shortest time.
-    fn time_series(
-        &self,
-        count: u32,
-        operation: impl Fn() -> io::Result<()>,
-    ) -> io::Result<(Duration, Duration)> {
-        let start = self.clock.monotonic();
-        let mut done = 0;
-        let mut elapsed = Duration::ZERO;
-        let mut shortest = Duration::MAX;
-        while done < count && elapsed < SERIES_TIMEOUT {
-            operation()?;
-            done += 1;
-            let time = self.clock.monotonic().saturating_sub(start + elapsed);
-            elapsed += time;
-            shortest = shortest.min(time);
-        }
-        Ok((elapsed / done, shortest))
+/// Runs an operation up to `count` times, and at least once. `now` reads the monotonic clock.
+fn time_series(
+    count: u32,
+    now: impl Fn() -> Duration,
+    operation: impl Fn() -> io::Result<()>,
+) -> io::Result<SeriesTimes> {
+    let start = now();
+    operation()?;
+    let first = now().saturating_sub(start);
+    let mut done = 1;
+    let mut elapsed = first;
+    while done < count && elapsed < SERIES_TIMEOUT {
+        operation()?;
+        done += 1;
+        elapsed = now().saturating_sub(start);
     }
+    Ok(SeriesTimes {
+        mean: elapsed / done,
+        repeated: elapsed.saturating_sub(first).checked_div(done - 1),
+    })
 }
 
 #[cfg(test)]
@@ -170,6 +186,40 @@ mod tests {
     use super::*;
     use crate::resources::THREADS_MIN;
     use crate::shards::tests::open;
+
+    /// Probes a simulated device a thousand times, each time at another angle of its platter. `sync` returns the
+    /// end of a sync from its start, in microseconds.
+    fn is_judged_hard_disk(sync: impl Fn(u64) -> u64) -> bool {
+        let mut history = ProbeHistory::default();
+        let micros = std::cell::Cell::new(0);
+        for _ in 0..1000 {
+            micros.set(micros.get() + 15_000_007);
+            let now = || Duration::from_micros(micros.get());
+            let operation = || {
+                micros.set(sync(micros.get()));
+                Ok(())
+            };
+            history.add_syncs(time_series(SYNCS, now, operation).unwrap());
+        }
+        history.is_hard_disk()
+    }
+
+    #[test]
+    fn platter_is_a_hard_disk_although_some_lone_syncs_are_quick() {
+        for rpm in [5400, 7200, 10_000] {
+            let turn = 60_000_000 / rpm;
+            // The thread wakes late, by anything up to most of a turn.
+            let sync = |start: u64| (start + 1).next_multiple_of(turn) + start * 31 % (turn - 9);
+            assert!(is_judged_hard_disk(sync), "{rpm} rpm");
+        }
+    }
+
+    #[test]
+    fn solid_state_disk_is_no_hard_disk_although_it_is_often_busy() {
+        let is_busy = |start: u64| !(start / 60_000_000).is_multiple_of(10);
+        let sync = |start| start + if is_busy(start) { 10_000 } else { 300 };
+        assert!(!is_judged_hard_disk(sync));
+    }
 
     #[tokio::test]
     async fn only_a_disk_that_does_not_seek_gets_more_threads() {
