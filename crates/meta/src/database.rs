@@ -24,6 +24,7 @@ use std::sync::{Arc, MutexGuard};
 
 use bytes::Bytes;
 use cairn_runtime::Mutex;
+use cairn_runtime::io_fault::IoFault;
 use rocksdb::{
     BoundColumnFamily, ColumnFamilyDescriptor, DBRecoveryMode, DBWithThreadMode, Env,
     MultiThreaded, WriteBatch, WriteOptions,
@@ -454,7 +455,7 @@ fn explain(dir: &Path, source: rocksdb::Error) -> DatabaseError {
         // RocksDB has no error kind for a held lock: "While lock file: …/LOCK: Resource temporarily
         // unavailable".
         _ if text.contains("lock") && text.contains("LOCK") => DatabaseError::Locked { dir },
-        _ if text.contains("No space left") => DatabaseError::NoSpace { dir },
+        _ if IoFault::in_message(&text) == Some(IoFault::Full) => DatabaseError::NoSpace { dir },
         // The database refers to a file that does not exist.
         _ if text.contains("No such file") => DatabaseError::Damaged { dir, reason: text },
         _ => DatabaseError::Io { dir, source },

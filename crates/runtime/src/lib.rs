@@ -34,6 +34,7 @@
 //! - `atomic_file` writes a file so that a reader finds the old or the new content, also after a
 //!   crash.
 //! - `file_system` reports the size and free space of a file system.
+//! - `io_fault` lists the meaning of each error that Linux reports for a disk.
 //! - `random` provides random numbers.
 //! - `simulator` lets a simulation take the place of the operating system.
 //!
@@ -61,6 +62,7 @@ mod error_chain;
 pub mod file_system;
 pub mod huge_pages;
 pub mod illness;
+pub mod io_fault;
 pub mod jobs;
 mod locks;
 pub mod log_filter;

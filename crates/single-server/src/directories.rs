@@ -30,12 +30,12 @@ use anyhow::{Context, Result, bail};
 use cairn_admin_api::Medium;
 use cairn_config::Config;
 use cairn_meta::{LabelError, identify};
+use cairn_runtime::io_fault::is_disk_fault;
 use cairn_startup::refusal::RefusalCause;
 use cairn_startup::system::paths::canonical;
 use cairn_storage::memory::Memory;
 use cairn_types::id::{ClusterId, NodeId};
 use cairn_types::mode::Mode;
-use rustix::io::Errno;
 
 use discovery::Contents;
 pub(crate) use discovery::other_store;
@@ -325,9 +325,7 @@ impl Directories {
                 self.damaged.push(dir.to_owned());
                 return Ok(());
             }
-            Err(LabelError::Io { source, .. })
-                if Errno::from_io_error(&source) == Some(Errno::IO) =>
-            {
+            Err(LabelError::Io { source, .. }) if is_disk_fault(&source) => {
                 tracing::warn!(dir = %dir.display(), error = %source, "failed to open a copy of the metadata; starting without it");
                 return Ok(());
             }

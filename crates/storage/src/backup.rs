@@ -11,11 +11,12 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use cairn_rpc::bytes::from_u128;
+use cairn_runtime::io_fault::is_bad_block;
 use cairn_types::id::DiskId;
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::disk::Disk;
 use crate::disk::posix::{PosixDisk, space_of, sync_dir};
-use crate::disk::{Disk, is_unreadable};
 use crate::identity::identify;
 use crate::label::{self, Label};
 use crate::record::RecordKind;
@@ -172,7 +173,7 @@ fn write(folder: &Path, name: &str, content: &[u8]) -> io::Result<()> {
 /// Returns the content of a piece; `None` if it is missing or damaged.
 fn read(folder: &Path, name: &str) -> io::Result<Option<Bytes>> {
     let file = match if_present(fs::read(folder.join(name))) {
-        Err(error) if is_unreadable(&error) => Bytes::new(),
+        Err(error) if is_bad_block(&error) => Bytes::new(),
         file => Bytes::from(file?.unwrap_or_default()),
     };
     let parts = file.split_last_chunk();

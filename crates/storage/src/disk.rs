@@ -244,25 +244,3 @@ pub trait SegmentFile: Send + Debug {
     /// Any I/O error.
     fn truncate(&self, len: u64) -> io::Result<()>;
 }
-
-/// Returns whether the error means that a part of the medium is unreadable.
-pub fn is_unreadable(error: &io::Error) -> bool {
-    error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error())
-}
-
-/// Returns whether the process or the machine has run out of file descriptors or memory. Such an error is
-/// temporary and does not mean that the disk is faulty.
-pub fn is_resource_exhaustion(error: &io::Error) -> bool {
-    use rustix::io::Errno;
-    let exhausted = [Errno::MFILE, Errno::NFILE, Errno::NOMEM];
-    let is = |errno: Errno| error.raw_os_error() == Some(errno.raw_os_error());
-    exhausted.into_iter().any(is)
-}
-
-/// Returns whether the error means that the disk is full.
-pub fn is_full(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-    )
-}

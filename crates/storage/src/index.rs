@@ -18,6 +18,7 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 
 use cairn_runtime::RwLock;
+use cairn_runtime::io_fault::IoFault;
 use cairn_types::id::BlobId;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, DB, DBCompressionType, DBRecoveryMode, Env, ErrorKind,
@@ -59,13 +60,16 @@ pub enum IndexError {
 }
 
 impl IndexError {
-    /// Returns whether the index is damaged or lacks a file, so that it must be rebuilt.
+    /// Returns whether the index is damaged, lies on a bad sector or lacks a file, so that it must be rebuilt.
     pub fn is_damage(&self) -> bool {
         match self {
             Self::Damaged => true,
             Self::Stalled | Self::Lost => false,
             Self::Rocks(error) => {
-                error.kind() == ErrorKind::Corruption
+                let is_unreadable = is_io_error(error, "While pread")
+                    && IoFault::in_message(error.as_ref()) == Some(IoFault::BadBlock);
+                is_unreadable
+                    || error.kind() == ErrorKind::Corruption
                     || is_io_error(error, "No such file or directory")
             }
         }
@@ -76,10 +80,7 @@ impl IndexError {
         match self {
             Self::Damaged | Self::Lost => false,
             Self::Stalled => true,
-            Self::Rocks(error) => {
-                is_io_error(error, "No space left on device")
-                    || is_io_error(error, "Disk quota exceeded")
-            }
+            Self::Rocks(error) => IoFault::in_message(error.as_ref()) == Some(IoFault::Full),
         }
     }
 }

@@ -24,9 +24,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 
 use cairn_erasure::ShardRoot;
+use cairn_runtime::io_fault::is_full;
 use cairn_types::id::{BlobId, Epoch};
 
-use crate::disk::{Disk, is_full};
+use crate::disk::Disk;
 use crate::epochs::{self, EpochTable, EpochTableError};
 use crate::index::rows::{CellLocation, CounterRow, GarbageRow, SegmentRow, ShardRow};
 use crate::index::{Batch, Index, IndexError, LiveBytes};

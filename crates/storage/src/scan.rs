@@ -3,8 +3,9 @@
 use std::io;
 
 use cairn_erasure::frame::verify_frames;
+use cairn_runtime::io_fault::is_bad_block;
 
-use crate::disk::{Disk, is_unreadable};
+use crate::disk::Disk;
 use crate::record::{HEADER_LEN, Header, RecordKind, Seed, TABLE_LEN_MAX};
 
 /// Minimum length of a read in bytes. It is large enough to cover several small records, and small enough not
@@ -45,7 +46,7 @@ pub struct ScanSummary {
     pub sealed: bool,
     /// Number of bytes between valid records. They come from damage, or from writes that a crash cut short.
     pub skipped_bytes: u64,
-    /// Offsets of the skipped cells that have a valid header, but data that does not match it.
+    /// Offsets of the skipped cells that have a valid header, but data that is unreadable or does not match it.
     pub torn_cells: Vec<u64>,
 }
 
@@ -65,8 +66,8 @@ pub struct ScannedRecord<'a> {
 /// After invalid bytes, the scan continues in steps of 64 bytes until it finds a record again. User data is
 /// never mistaken for a record, because a secret binds records to disk and segment.
 ///
-/// A limited number of unreadable blocks is skipped too, but only before `verify_from`. After that offset, an
-/// unreadable block is an error, because it could hide acknowledged writes at the end of the segment.
+/// A limited number of unreadable blocks is skipped too, also after `verify_from`: a power cut can leave the sector
+/// that was being written unreadable.
 ///
 /// Cost: one read of 64 KiB per large record, and one pass over the data after `verify_from`.
 ///
@@ -100,6 +101,7 @@ pub fn scan_before(
         reads_medium: false,
         read_len: WINDOW_LEN,
         has_failed: false,
+        unreadable_until: 0,
         start: 0,
         bytes: Vec::new(),
         torn_cells: Vec::new(),
@@ -116,13 +118,12 @@ pub fn scan_before(
         let (header, table) = match window.record_at(seed, range, at) {
             Ok(Some(found)) => found,
             Ok(None) => {
-                at += ALIGN;
+                at = window.unreadable_until.max(at + ALIGN);
                 continue;
             }
             Err(error) => {
                 unreadable += 1;
-                let is_harmless = is_unreadable(&error) && at < range.verify_from;
-                if !is_harmless || unreadable > UNREADABLE_MAX {
+                if !is_bad_block(&error) || unreadable > UNREADABLE_MAX {
                     return Err(error);
                 }
                 tracing::warn!(segment = range.segment, offset = at, %error, "skipped an unreadable block of a segment");
@@ -144,7 +145,8 @@ pub fn scan_before(
     Ok(summary)
 }
 
-/// Returns whether the segment ends with a seal, which means that all of it was synced.
+/// Returns whether the segment ends with a seal, which means that all of it was synced. An unreadable seal counts
+/// as none.
 ///
 /// # Errors
 /// The disk failed.
@@ -155,7 +157,11 @@ pub fn is_sealed(disk: &dyn Disk, seed: Seed, segment: u32) -> io::Result<bool> 
     };
     let bytes = match disk.read(segment, at, HEADER_LEN) {
         // The unreadable block may be another one in the same page of the cache.
-        Err(error) if is_unreadable(&error) => disk.read_medium(segment, at, HEADER_LEN)?,
+        Err(error) if is_bad_block(&error) => disk.read_medium(segment, at, HEADER_LEN),
+        read => read,
+    };
+    let bytes = match bytes {
+        Err(error) if is_bad_block(&error) => return Ok(false),
         read => read?,
     };
     let header = Header::parse(&bytes).and_then(|parsed| parsed.verify(seed, segment, &[]));
@@ -173,6 +179,8 @@ struct Window<'a> {
     read_len: usize,
     /// Whether a read has met an unreadable block, which long reads would meet again and again.
     has_failed: bool,
+    /// End of the last cell whose data was unreadable. A search for records in it would meet the block again.
+    unreadable_until: u64,
     start: u64,
     bytes: Vec<u8>,
     torn_cells: Vec<u64>,
@@ -214,7 +222,14 @@ impl Window<'_> {
 
     fn verify(&mut self, header: &Header, table: &[u8], at: u64) -> io::Result<bool> {
         let skip = header.data_start();
-        let bytes = self.get(at, skip + header.data_len())?;
+        let bytes = match self.get(at, skip + header.data_len()) {
+            Err(error) if is_bad_block(&error) => {
+                tracing::warn!(segment = self.segment, offset = at, %error, "skipped an unreadable cell of a segment");
+                self.unreadable_until = at + header.record_len();
+                return Ok(false);
+            }
+            read => read?,
+        };
         let data = bytes.get(skip..).unwrap_or_default();
         let checked = verify_frames(header.blob, header.stripe, header.shard, 0, data, table);
         Ok(data.len() == header.data_len() && checked.is_ok())
@@ -232,7 +247,7 @@ impl Window<'_> {
             self.bytes = match self.read(at, len.max(self.read_len)) {
                 // The unreadable block may lie in data that is not needed, so read only the needed bytes.
                 // The page cache would fail for the whole page, which has up to 16 blocks on arm64.
-                Err(error) if is_unreadable(&error) => {
+                Err(error) if is_bad_block(&error) => {
                     self.has_failed = true;
                     self.read_len = WINDOW_LEN;
                     self.bypass_cache();

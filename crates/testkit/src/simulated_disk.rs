@@ -413,7 +413,13 @@ impl Disk for SimulatedDisk {
     }
 
     fn read_medium(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        let cached = self.medium.read(segment, offset, len, 4096)?;
+        // Without the page cache, Linux passes on the device's own error for a bad sector.
+        let cached = match self.medium.read(segment, offset, len, 4096) {
+            Err(error) if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) => {
+                return Err(rustix::io::Errno::NODATA.into());
+            }
+            read => read?,
+        };
         let range = index(offset)..index(offset) + cached.len();
         self.medium.read_state(|state| {
             let segment = state.segment(segment)?;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
+use cairn_runtime::io_fault::is_bad_block;
 use cairn_runtime::millis;
 use serde::{Deserialize, Serialize};
 
@@ -18,9 +19,6 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// Bytes below which a day's share in a directory is not divided further. A backup of this size is read every day.
 const SHARE_BYTES_MIN: u64 = 1 << 30;
-
-/// Error numbers with which Linux reports a bad sector (`EIO`) or a wrong checksum (`EBADMSG`, `EUCLEAN`).
-const MEDIA_ERRORS: [i32; 3] = [5, 74, 117];
 
 /// Results of checks. They are stored beside the files that they describe, so they never apply to another copy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,9 +130,7 @@ impl Archive {
     /// `Damaged` with the first file that cannot be read or decrypted, or the failure of the place.
     pub(crate) async fn read_back(&self, volume: &str) -> Result<(), Error> {
         let as_damage = |name: &str, error| match error {
-            Error::Io(cause) if MEDIA_ERRORS.map(Some).contains(&cause.raw_os_error()) => {
-                Error::Damaged(self.path(name))
-            }
+            Error::Io(cause) if is_bad_block(&cause) => Error::Damaged(self.path(name)),
             error => error,
         };
         let list = Volume::load(self, volume).await;

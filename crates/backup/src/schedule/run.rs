@@ -1,6 +1,5 @@
 //! Steps of one backup: saving a point, checking it, and deleting the old ones.
 
-use std::io;
 use std::path::Path;
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -11,6 +10,7 @@ use cairn_admin_api::status::{BackupActivity, FullBackup};
 use cairn_admin_api::units::objects_or_parts;
 use cairn_census::history::History;
 use cairn_cluster_client::{Buckets, QueryError, WorkRecords};
+use cairn_runtime::io_fault::is_full;
 use cairn_runtime::{polling, random};
 use cairn_types::name::{BucketName, ObjectKey};
 
@@ -255,8 +255,7 @@ impl Schedule {
 
 /// Whether a backup has failed because its place is full. The temporary index reports that as another error.
 pub(super) fn is_lack_of_space(error: &anyhow::Error) -> bool {
-    let kinds = [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded];
-    matches!(error.downcast_ref(), Some(Error::Io(cause)) if kinds.contains(&cause.kind()))
+    matches!(error.downcast_ref(), Some(Error::Io(cause)) if is_full(cause))
 }
 
 /// Whether a failure is one of the running store, which often ends within seconds, and not one of the place.

@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use cairn_runtime::io_fault::is_bad_block;
 use rustix::fs::{Advice, fadvise};
 
 use super::{records, table};
@@ -68,13 +69,7 @@ impl VerifyError {
         match self {
             Self::Damaged { .. } => true,
             Self::Unsupported => false,
-            Self::Io(error) => {
-                let errno = rustix::io::Errno::from_io_error(error);
-                matches!(
-                    errno,
-                    Some(rustix::io::Errno::IO | rustix::io::Errno::NOENT)
-                )
-            }
+            Self::Io(error) => is_bad_block(error) || error.kind() == io::ErrorKind::NotFound,
         }
     }
 }

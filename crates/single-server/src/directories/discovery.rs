@@ -6,10 +6,10 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 
 use anyhow::{Result, ensure};
 use cairn_config::Config;
+use cairn_runtime::io_fault::is_disk_fault;
 use cairn_startup::system::paths::canonical;
 use cairn_types::id::{ClusterId, NodeId};
 use rustix::fs::Access;
-use rustix::io::Errno;
 
 use super::has_entries;
 use super::histories::{Fork, Histories};
@@ -135,7 +135,8 @@ impl Contents {
         directory.replica = cairn_meta::node_of(&meta).ok().flatten().map(NodeId::get);
         directory.inode = Inode::of(&directory);
         let is_used = roster.is_some() || has_entries(&disk) || has_entries(&meta);
-        let is_broken = rustix::fs::access(&directory.path, Access::WRITE_OK) == Err(Errno::IO);
+        let access = rustix::fs::access(&directory.path, Access::WRITE_OK);
+        let is_broken = access.is_err_and(|errno| is_disk_fault(&errno.into()));
         directory.presence = if is_used && !is_broken {
             directory.wait_for_medium();
             Presence::Present

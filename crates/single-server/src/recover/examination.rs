@@ -16,6 +16,7 @@ use cairn_config::{Keep, Period};
 use cairn_crypto::{KeyRing, MasterKey};
 use cairn_meta::{BackupError, DatabaseError, ReplicaSurvey, Salvage};
 use cairn_runtime::error_chain;
+use cairn_runtime::io_fault::IoFault;
 use cairn_types::id::{ClusterId, DiskId};
 
 use super::choice::{self, Wishes};
@@ -32,16 +33,6 @@ use crate::directories::{
     Directories, Directory, HistorySide, Presence, find_histories, has_entries,
 };
 use crate::service::checks::shared_disk;
-
-/// Errors of the operating system that show a fault of the machine, and nothing about the copy that was being read.
-/// RocksDB passes on only their texts.
-const MACHINE_FAULTS: [&str; 5] = [
-    "No space left",
-    "Disk quota exceeded",
-    "Permission denied",
-    "Read-only file system",
-    "Too many open files",
-];
 
 /// Facts, with what a way needs to act on them.
 pub(super) struct Examination {
@@ -348,7 +339,8 @@ fn check_installed(directories: &[PathBuf]) -> Result<()> {
 fn check_machine(error: &(dyn Error + 'static), copy: &str) -> Result<()> {
     let reason = error_chain(error);
     ensure!(
-        !is_locked_or_full(error) && !MACHINE_FAULTS.iter().any(|fault| reason.contains(fault)),
+        !is_locked_or_full(error)
+            && !IoFault::in_message(&reason).is_some_and(IoFault::spares_data),
         "cannot examine {copy}, and nothing was changed: {reason}"
     );
     Ok(())

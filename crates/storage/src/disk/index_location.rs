@@ -14,10 +14,11 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use cairn_runtime::io_fault::is_full;
 use cairn_types::id::DiskId;
 
+use super::Disk;
 use super::posix::sync_dir;
-use super::{Disk, is_full};
 
 /// Name of the file on the disk that has the path of the folder.
 pub(crate) const FILE_NAME: &str = "index-location";

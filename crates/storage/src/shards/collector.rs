@@ -5,11 +5,11 @@ use std::io::ErrorKind;
 use std::ops::Range;
 use std::ops::RangeInclusive;
 
+use cairn_runtime::io_fault::is_full;
 use cairn_runtime::metrics::Timer;
 
 use super::sweep::read_joined;
 use super::{Core, OutOfService, damage, exhaustion};
-use crate::disk::is_full;
 use crate::index::rows::{CellLocation, GarbageRow};
 use crate::record::{HEADER_LEN, Header, RecordKind, Seed, TABLE_LEN_MAX};
 

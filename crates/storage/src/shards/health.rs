@@ -8,10 +8,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cairn_runtime::Mutex;
+use cairn_runtime::io_fault::{IoFault, explained, is_full};
 use cairn_types::cluster::DiskHealth;
 
 use super::{Core, OutOfService, Shards, WriteError, damage, losses};
-use crate::disk::{is_full, is_resource_exhaustion};
 use crate::label::{self, Label};
 
 /// Interval between two checks of a disk.
@@ -35,9 +35,6 @@ const AREA_LEN: u64 = 1 << 20;
 /// Free space for shards in bytes below which a disk becomes full. Gateways stop writing to it at this point.
 /// It stays full until twice as much is free.
 const FULL_BELOW_BYTES: u64 = 16 << 20;
-
-/// Text of the error `EROFS`. RocksDB passes on the text, but not the error number.
-const READ_ONLY_TEXT: &str = "Read-only file system";
 
 /// Faults of a disk that have been noticed since it was opened.
 #[derive(Debug, Default)]
@@ -140,8 +137,8 @@ impl Core {
     /// Takes the disk out of service until it is opened again. Only the first reason is kept. If the error is
     /// that the file system is read-only, the disk still serves reads.
     pub(crate) fn take_out_of_service(&self, step: &str, error: &dyn Display) -> OutOfService {
-        let reason = format!("{step}: {error}");
-        if reason.contains(READ_ONLY_TEXT) {
+        let reason = explained(format!("{step}: {error}"));
+        if IoFault::in_message(&reason) == Some(IoFault::ReadOnly) {
             return self.serve_only_reads(reason);
         }
         self.end_service(DiskHealth::Failed, reason)
@@ -156,7 +153,7 @@ impl Core {
     /// Handles an I/O error by taking the disk out of service. The disk stays in service if the cause is only
     /// a shortage of file descriptors or memory.
     pub(crate) fn handle_io_error(&self, step: &str, error: &io::Error) -> OutOfService {
-        if is_resource_exhaustion(error) {
+        if IoFault::of(error) == Some(IoFault::Exhausted) {
             tracing::warn!(disk = %self.label.disk, step, %error, "failed to access a disk: out of file descriptors or memory");
             return OutOfService(format!("{step}: {error}"));
         }
@@ -181,7 +178,7 @@ impl Core {
         offset: u64,
         error: &io::Error,
     ) -> Result<(), OutOfService> {
-        if is_resource_exhaustion(error) {
+        if IoFault::of(error) == Some(IoFault::Exhausted) {
             return Err(self.handle_io_error("read segment", error));
         }
         tracing::warn!(disk = %self.label.disk, segment, offset, %error, "failed to read from a disk");

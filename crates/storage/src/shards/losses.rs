@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 
 use cairn_runtime::Mutex;
+use cairn_runtime::io_fault::is_bad_block;
 use cairn_types::id::BlobId;
 
 use super::damage::CellId;
 use super::reader::{Cause, Finder};
 use super::{Core, OutOfService, scrub};
-use crate::disk::is_unreadable;
 use crate::index::rows::CellLocation;
 
 /// Number of checks in which every segment has its turn.
@@ -172,7 +172,7 @@ pub(super) fn listed_shards(core: &Core) -> Vec<(BlobId, u8)> {
 pub(super) fn len_below(core: &Core, segment: u32, len: u64) -> Option<u64> {
     let found = match core.disk.segment_len(segment) {
         Ok(found) => found,
-        Err(error) if error.kind() == ErrorKind::NotFound || is_unreadable(&error) => 0,
+        Err(error) if error.kind() == ErrorKind::NotFound || is_bad_block(&error) => 0,
         // Such an error is no evidence of a loss.
         Err(_) => return None,
     };

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_erasure::frame::HASH_LEN;
+use cairn_runtime::io_fault::is_full;
 use cairn_runtime::metrics::Timer;
 use cairn_runtime::threads::{self, JoinHandle};
 use cairn_runtime::{Mutex, disk_sleep};
@@ -16,7 +17,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::{Core, WriteError, losses};
-use crate::disk::{SegmentFile, is_full};
+use crate::disk::SegmentFile;
 use crate::index::rows::CellLocation;
 use crate::record::{HEADER_LEN, Header, RECORD_LEN_MAX, RecordKind};
 use crate::registry::BlobRemoval;

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use cairn_runtime::io_fault::explained;
 use cairn_runtime::threads::{self, JoinHandle};
 use cairn_runtime::{Metrics, SharedClock, error_chain};
 use cairn_types::cluster::DiskHealth;
@@ -427,7 +428,7 @@ fn identify(slots: &DiskSlots, index: usize, disk: &LabelledDisk) -> Result<(), 
 }
 
 fn keep_out_of_service(slot: &DiskSlot, error: &OpenError) {
-    let reason = error_chain(error);
+    let reason = explained(error_chain(error));
     let closed = SlotState::Closed(DiskHealth::Failed, reason.clone());
     if slot.advance(closed).is_ok() {
         tracing::error!(path = %slot.path.display(), error = reason, "failed to open a disk, which is not used");

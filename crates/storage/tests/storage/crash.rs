@@ -434,7 +434,7 @@ async fn unreadable_block_does_not_prevent_freeing_other_space() {
 }
 
 #[tokio::test]
-async fn index_is_rebuilt_despite_an_unreadable_block() {
+async fn unreadable_block_costs_a_rebuilt_index_only_the_shard_on_it() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Arc::new(SimulatedDisk::new(dir.path().join("index"), 1 << 30));
     let store = Store::open(disk.clone());
@@ -445,25 +445,23 @@ async fn index_is_rebuilt_despite_an_unreadable_block() {
         store.write(shard).await.unwrap();
     }
     store.close();
-    let found = Arc::new(disk.power_cut(dir.path().join("rebuilt"), |_| 1));
-    found.set_faults(Faults {
-        bad_block: Some((1, 0)),
-        ..Faults::default()
-    });
-    let store = Store::open(found.clone());
-    for shard in &shards[1..] {
-        assert!(store.has(shard).await);
+    let last = disk.segments().unwrap().pop().unwrap();
+    let seal = (disk.segment_len(1).unwrap() - 1) / 4096 * 4096;
+    for (name, bad_block) in [
+        ("header", (1, 0)),
+        ("seal", (1, seal)),
+        ("unsealed header", (last, 0)),
+        ("unsealed data", (last, 512 << 10)),
+    ] {
+        let found = Arc::new(disk.power_cut(dir.path().join(name), |_| 1));
+        found.set_faults(Faults {
+            bad_block: Some(bad_block),
+            ..Faults::default()
+        });
+        let store = Store::open(found);
+        assert_eq!(store.list().await.len(), 11, "{name}");
+        store.close();
     }
-    assert_eq!(store.list().await.len(), 11);
-    store.close();
-    // An unreadable block at the end of a segment may hide acknowledged writes, so opening must fail.
-    let last = found.segments().unwrap().pop().unwrap();
-    let found = Arc::new(found.power_cut(dir.path().join("again"), |_| 1));
-    found.set_faults(Faults {
-        bad_block: Some((last, 0)),
-        ..Faults::default()
-    });
-    assert!(Store::try_open(found).is_err());
 }
 
 #[tokio::test]

@@ -38,11 +38,10 @@ const NO_ERROR: &str = "the text is no error";
 #[rustfmt::skip]
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("meta/src/damage.rs", "Corruption: ", "openraft passes on only the text of an error of RocksDB"),
-    ("meta/src/database.rs", "No space left", ROCKSDB),
     ("meta/src/database.rs", "No such file", ROCKSDB),
-    ("single-server/src/recover/examination.rs", "MACHINE_FAULTS", ROCKSDB),
+    ("runtime/src/io_fault.rs", "message.rfind(text)", ROCKSDB),
+    ("runtime/src/io_fault.rs", "message.ends_with(meaning)", REPETITION),
     ("storage/src/index.rs", "ErrorKind::IOError", ROCKSDB),
-    ("storage/src/shards/health.rs", "READ_ONLY_TEXT", ROCKSDB),
     ("config/src/settings.rs", "expected ", PARSER),
     ("console/src/preview/decoder.rs", "Parquet error: ", PARSER),
     ("policy/src/policy/json.rs", " at line ", PARSER),

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 
+use cairn_runtime::io_fault::is_full;
 use cairn_types::id::{BlobId, Epoch};
 
-use crate::disk::is_full;
 use crate::index::rows::CellLocation;
 use crate::record::{HEADER_LEN, Header, RecordKind};
 use crate::scan::{ScanRange, scan_before};
