@@ -24,13 +24,15 @@ HEALING_TIMEOUT_SECONDS = 900
 
 @dataclass(frozen=True, kw_only=True)
 class Shape:
-    """Size and settings of a cluster. All have two gateways."""
+    """Size and settings of a cluster."""
 
     meta_nodes: int = 3
     nodes: int = 6
     disks_per_node: int = 1
     disk_bytes: int = 8 * GIB
     disk_type: type[Disk] = Disk
+    meta_disk_type: type[Disk] = Disk
+    gateways: int = 2
     profile: str = "4+2"
     settings: dict[str, object] = field(default_factory=dict)
 
@@ -56,11 +58,12 @@ class Cluster(LocalCluster):
 
     def set_up(self, *options: str) -> None:
         for name in (f"meta-{number}" for number in range(1, self.shape.meta_nodes + 1)):
-            self.disks[name] = [Disk(self.directory / name, META_DISK_BYTES)]
+            self.disks[name] = [self.shape.meta_disk_type(self.directory / name, META_DISK_BYTES)]
         for _ in range(self.shape.nodes):
             self.add_disks()
         size = [f"--storage={self.shape.nodes}", f"--disks={self.shape.disks_per_node}"]
         size += [f"--meta={self.shape.meta_nodes}", f"--profile={self.shape.profile}"]
+        size.append(f"--gateways={self.shape.gateways}")
         self.script("up", *size, *options, *(f"--set={key}={value}" for key, value in self.shape.settings.items()))
 
     def create(self) -> None:

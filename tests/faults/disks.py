@@ -12,7 +12,7 @@ from pathlib import Path
 # EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH: the file system writes neither data nor its journal.
 SHUTDOWN_REQUEST, WITHOUT_FLUSH = 0x8004587D, 2
 CGROUPS = Path("/sys/fs/cgroup")
-# Set by `run` inside its own mount namespace, so that no mount outlives the runner.
+# Set inside the runner's own mount namespace, which no mount outlives. See isolation.py.
 ISOLATED = "FAULTS_ISOLATED"
 
 

@@ -153,8 +153,10 @@ class Load:
         clients: int = 6,
         sizes: Sequence[int] = SIZES,
         pause_seconds: float = 0.03,
+        kept_share: float = KEPT_SHARE,
     ) -> None:
         self.history, self.sizes, self.pause_seconds = history, sizes, pause_seconds
+        self.kept_share = kept_share
         self.keys = [[history.new_key() for _ in range(KEYS_PER_CLIENT)] for _ in range(clients)]
         # Seconds that requests took, by method. A failed request counts as infinitely slow.
         self.latencies: dict[str, list[float]] = {"GET": [], "PUT": []}
@@ -192,7 +194,7 @@ class Load:
             if method == "GET":
                 is_ok = self.history.read(chance.choice(chance.choice(self.keys))).status in (200, 404)
             else:
-                if chance.random() < KEPT_SHARE or own[slot].writes[-1].outcome == "unknown":
+                if chance.random() < self.kept_share or own[slot].writes[-1].outcome == "unknown":
                     own[slot] = self.history.new_key()
                 size = chance.choice(self.sizes) if method == "PUT" else None
                 is_ok = self.history.write(own[slot], size).outcome == "ok"

@@ -5,18 +5,29 @@ import math
 import random
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from cluster import Cluster, Shape, machines
 from history import History
 
 
+@dataclass(frozen=True)
+class SickOptions:
+    """Options of the scenario `sick`."""
+
+    # Patterns of the names of rows; empty for all rows.
+    rows: Sequence[str] = ()
+    requests_per_second: float = 16
+    minio: Path | None = None
+
+
 class Run:
     """One run of a scenario. `scale` shrinks its rounds and amounts of data, but not its limits."""
 
-    def __init__(self, seed: int, scale: float) -> None:
-        self.seed, self.scale = seed, scale
+    def __init__(self, seed: int, scale: float, sick: SickOptions) -> None:
+        self.seed, self.scale, self.sick = seed, scale, sick
         self.chance = random.Random(seed)
         self.fired: Counter[str] = Counter()
         self.seen: list[str] = []

@@ -4,10 +4,12 @@ A test program calls `isolate()` first. Its namespaces and all processes that it
 even after a crash, and nothing in it can reach the machine's own network.
 """
 
+import contextlib
 import ipaddress
 import os
 import subprocess
 import sys
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -30,6 +32,24 @@ def isolate() -> None:
     environment = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
     sys.stdout.flush()
     os.execvpe(command[0], command, environment | {ISOLATED: "1"})
+
+
+@contextlib.contextmanager
+def isolated() -> Iterator[None]:
+    """Moves this thread, with the threads and processes that it starts, to a new network namespace for the block.
+
+    Replaces `isolate()` in a program that has mount and PID namespaces of its own already. The hosts vanish at the end.
+    """
+    with contextlib.ExitStack() as cleanup:
+        outside = cleanup.enter_context(open("/proc/thread-self/ns/net"))
+        os.unshare(os.CLONE_NEWNET)
+        cleanup.callback(os.setns, outside, os.CLONE_NEWNET)
+        ip("link", "set", "lo", "up")
+        subprocess.run(["mount", "--mkdir", "-t", "tmpfs", "tmpfs", "/run/netns"], check=True)
+        cleanup.callback(subprocess.run, ["umount", "--lazy", "/run/netns"], check=True)
+        os.environ[ISOLATED] = "1"
+        cleanup.callback(os.environ.pop, ISOLATED)
+        yield
 
 
 def ip(*arguments: str) -> None:

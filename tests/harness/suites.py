@@ -84,7 +84,7 @@ SUITES = [
     Suite("image", "make image-test", 60, needs_root=True),
     Suite("load-balancers", "make load-balancer-test", 60, needs_root=True),
     Suite("active-storage", 'make active-storage SUITE="$ACTIVE_STORAGE_SUITE"', 90, checkout="ACTIVE_STORAGE_SUITE"),
-    Suite("faults", "make faults ARGS=--scale=0.1", 120, needs_root=True),
+    Suite("faults", "make faults ARGS=--scale=0.1", 150, needs_root=True),
     Suite("upgrade", "make upgrade-test ARGS=cluster", 120),
     Suite("deploy", "make deploy-test", 90, needs_root=True),
     Suite("helm", "make helm-test", 120, needs_root=True),
@@ -97,7 +97,8 @@ SUITES = [
     Suite("endurance", "make endurance", 210, needs_root=True),
 ]
 
-SHORT_FAULTS = "kills power-cuts contended-keys slow-disk disk-lost-6x2 restore-from-disks disasters"
+SHORT_FAULTS = "kills power-cuts contended-keys slow-disk disk-lost-6x2 restore-from-disks disasters sick"
+SHORT_SICK_ROWS = "meta-writes-root,storage-writes"
 SHORT_IMPORTS = "bad_sources from_minio switch_running locked_backups"
 SHORT_HELM = "make helm-test ARGS='cluster test_buckets'"
 # Suites of `make acceptance`, with a shorter command if they need one. With warm builds, all must fit into an hour.
@@ -112,7 +113,7 @@ SHORT_FORMS = {
     "import": f"make import-test ARGS='{SHORT_IMPORTS} --versions=5000 --steps=200'",
     "package": None,
     "image": None,
-    "faults": f"make faults ARGS='{SHORT_FAULTS} --scale=0.1'",
+    "faults": f"make faults ARGS='{SHORT_FAULTS} --rows={SHORT_SICK_ROWS} --scale=0.1'",
     "upgrade": "make upgrade-test ARGS='cluster -k FromLatestRelease.test_metadata_node'",
     "helm": f"{SHORT_HELM} && tests/deploy/helm/run render && tests/deploy/helm/run controller",
 }
