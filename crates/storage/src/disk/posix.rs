@@ -23,6 +23,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use cairn_runtime::buffer_pool::{BUFFER_LEN, PooledBuffer};
+use cairn_runtime::io_fault::is_full;
 use cairn_types::id::DiskId;
 use rustix::buffer::spare_capacity;
 use rustix::fs::{Advice, FallocateFlags, FlockOperation, Mode, OFlags, StatVfsMountFlags};
@@ -31,7 +32,7 @@ use rustix::io::{Errno, ReadWriteFlags};
 use super::direct::{self, BLOCK_LEN, Blocks, Buffers, DirectAppender};
 use super::index_location::{Folder, INDEX, IndexLocation};
 use super::open_files::{Access, OpenFile, OpenFiles};
-use super::{Disk, PROBE_FILE, SegmentFile, Space, is_full};
+use super::{Disk, PROBE_FILE, SegmentFile, Space};
 use crate::resources::{BUFFERS_MIN, DiskResources};
 
 /// Default number of segment files that are kept open, not counting the files that the segment writers hold.
