@@ -6,6 +6,7 @@ import hashlib
 import http.client
 import random
 import select
+import socket
 import threading
 import urllib.parse
 import zlib
@@ -37,6 +38,13 @@ def number_of(key: str, content: bytes) -> int | None:
     if len(words) != 3 or not words[1].isdigit():
         return None
     return int(words[1]) if content == body(key, int(words[1]), len(content)) else None
+
+
+def is_readable(connection: socket.socket) -> bool:
+    # Unlike `select`, this works with more than 1,024 descriptors.
+    poll = select.poll()
+    poll.register(connection, select.POLLIN)
+    return bool(poll.poll(0))
 
 
 @dataclass(frozen=True)
@@ -89,7 +97,7 @@ class Gateway:
             self.connections.own = http.client.HTTPConnection(self.address, timeout=self.timeout_seconds)
         connection = self.connections.own
         # Like an SDK, this client does not reuse a connection that the server has closed while it was idle.
-        if connection.sock and select.select([connection.sock], [], [], 0)[0]:
+        if connection.sock and is_readable(connection.sock):
             connection.close()
         try:
             connection.request(method, path, content, self.signer.headers(method, self.address, path, headers))

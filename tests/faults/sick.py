@@ -265,6 +265,7 @@ class FloodRow:
             with Watch(store) as watch:
                 judge_recovery(result, wait_for_recovery(watch, watch.samples[0].requested), watch.samples[-1])
             flood.verify()
+            result.report(f"{len(flood.allowed):,} objects of the flood, none lost")
             read_back(result, [other])
             if not result.is_met:
                 store.keep_logs()
