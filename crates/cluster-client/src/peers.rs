@@ -24,8 +24,11 @@ use futures::future::BoxFuture;
 
 use crate::topology::Layout;
 
-/// Maximum number of connections to one node. With more disks than that, disks share connections.
+/// Maximum number of connections to the disks of one node. With more disks than that, disks share connections.
 pub(crate) const CONNECTIONS_MAX: usize = 64;
+
+/// Slot of the connection for a node's description, which must not queue behind the cells for a disk that hangs.
+pub(crate) const DESCRIPTION_SLOT: usize = CONNECTIONS_MAX;
 
 /// Channels to the storage nodes: direct for nodes in this process, over TCP for all others. Clones share
 /// the channels.
@@ -49,7 +52,7 @@ struct SharedPeers {
 struct DialedNode {
     address: String,
     name: String,
-    /// Channels to the node, keyed by their slot modulo `CONNECTIONS_MAX`.
+    /// Channels to the node, keyed by their slot.
     channels: HashMap<usize, DialedChannel>,
 }
 
@@ -108,10 +111,10 @@ impl Peers {
         let position = layout.slot_of(disk)?;
         let count = self.connections_per_disk(layout);
         if count == 1 {
-            return Some(position);
+            return Some(position % CONNECTIONS_MAX);
         }
         let call = self.shared.calls.fetch_add(1, Ordering::Relaxed);
-        Some(position * count + scatter(call) % count)
+        Some((position * count + scatter(call) % count) % CONNECTIONS_MAX)
     }
 
     /// Returns the channel at `slot` of `node`, or `None` if the node's address is invalid.
@@ -140,7 +143,7 @@ impl Peers {
     fn dial(&self, node: &StorageNode, slot: usize) -> Option<DialedChannel> {
         if let Some(dialed) = self.shared.dialed.read().get(&node.id)
             && dialed.leads_to(node)
-            && let Some(known) = dialed.channels.get(&(slot % CONNECTIONS_MAX))
+            && let Some(known) = dialed.channels.get(&slot)
         {
             return Some(known.clone());
         }
@@ -153,7 +156,7 @@ impl Peers {
                 channels: HashMap::new(),
             };
         }
-        match dialed.channels.entry(slot % CONNECTIONS_MAX) {
+        match dialed.channels.entry(slot) {
             Entry::Occupied(known) => Some(known.get().clone()),
             Entry::Vacant(vacant) => {
                 let channel = self

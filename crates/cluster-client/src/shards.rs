@@ -7,6 +7,7 @@ mod compute;
 mod digests;
 mod disks;
 mod error;
+mod hangs;
 mod health;
 mod reader;
 mod repair;
@@ -34,7 +35,7 @@ use tonic::service::interceptor::InterceptedService;
 
 use crate::meta::is_connect_error;
 use crate::outages::OutageLog;
-use crate::peers::{CONNECTIONS_MAX, Peers};
+use crate::peers::{CONNECTIONS_MAX, DESCRIPTION_SLOT, Peers};
 use crate::topology::{Layout, TopologyCache};
 
 pub use cairn_rpc::proto::storage::SharedDisk;
@@ -43,7 +44,8 @@ pub use disks::{
     AddDiskError, AddedDisk, DiskLatency, Latency, ScrubProgress, slow_among, slow_disks,
 };
 pub use error::{ShardError, ShardErrorKind};
-use health::KnownDisks;
+pub use hangs::{HUNG_GRACE, LATE_GRACE, hang_reason, mark_hung};
+use health::{KnownDisks, Writability};
 pub use reader::{FrameCheck, FrameStream, Frames, RequestedFrames, ShardList};
 pub use repair::{
     BATCH_LEN_MAX, BATCH_SHARDS_MAX, Rebuild, Rebuilt, RequestedCell, RootedShard,
@@ -81,13 +83,17 @@ pub struct DiskSummary {
     pub removed_bytes: u64,
     /// Number of stored cells that reads or the scrub have found damaged.
     pub damaged_cells: u64,
-    /// Health as the node sees it. A disk that is being opened or has just stopped responding is out of
-    /// service, but `In`.
+    /// Health as the node sees it. A disk that is being opened, or has hung for less than two minutes, is out of
+    /// service without being `Failed`.
     pub health: DiskHealth,
     /// Cause of `health`; empty for `In`.
     pub health_reason: String,
     /// Latency in the last few probes; `None` if the disk has not been probed yet.
     pub latency: Option<DiskLatency>,
+    /// Age of the oldest operation that has not returned.
+    pub delay: Duration,
+    /// Whether the disk is out of service because it hangs, or has yet to recover from a hang.
+    pub is_hung: bool,
     /// Position and findings of the periodic verification of all frames.
     pub scrub: ScrubProgress,
 }
@@ -129,6 +135,7 @@ pub struct NodeDescription {
     pub unlabelled: Vec<(String, String)>,
     /// Disks that would fail together with another one of the node.
     pub shared_disks: Vec<SharedDisk>,
+    /// Whether all disks are in service, and none is about to be late.
     all_in_service: bool,
     /// Whether the node is about to stop, so that writes should avoid it.
     is_stopping: bool,
@@ -206,8 +213,26 @@ impl ShardClient {
 
     /// Returns whether a write to the disk is likely to succeed: it is not known to be unavailable, out of
     /// service, late, full, read-only or on a node that is about to stop.
+    ///
+    /// A disk that was late counts again once it has been prompt for a while, or as soon as it is prompt if the
+    /// other disks are too few for a fallback group.
     pub fn is_writable(&self, disk: DiskId) -> bool {
-        self.health.is_writable(disk)
+        match self.health.writability(disk) {
+            Writability::Well => true,
+            Writability::Recovering => !self.has_well_disks_in_two_places(),
+            Writability::Unwritable => false,
+        }
+    }
+
+    /// Whether two nodes have a well disk of the default class, or the only node with that class has two.
+    fn has_well_disks_in_two_places(&self) -> bool {
+        let layout = self.topology.current();
+        let disks = || layout.disks_of_class("");
+        let mut well = disks().filter(|disk| self.health.writability(disk.id) == Writability::Well);
+        well.next().is_some_and(|first| {
+            let is_single = disks().all(|disk| disk.node == first.node);
+            well.any(|other| is_single || other.node != first.node)
+        })
     }
 
     /// Returns whether the disk is missing or out of service, rather than only late or full.
@@ -250,8 +275,8 @@ impl ShardClient {
         let per_disk = self.peers.connections_per_disk(&layout);
         let nodes = topology.nodes.iter().map(|node| {
             let disks = topology.disks.iter().filter(|disk| disk.node == node.id);
-            // A node without disks needs a connection too, because its state is queried.
-            (disks.count() * per_disk).clamp(1, CONNECTIONS_MAX)
+            // One more connection serves the queries of the node's state.
+            (disks.count() * per_disk).min(CONNECTIONS_MAX) + 1
         });
         nodes.sum()
     }
@@ -267,19 +292,30 @@ impl ShardClient {
     }
 
     /// Returns whether a read from the disk is likely to finish soon: it is not known to be unavailable, out
-    /// of service or slow.
+    /// of service, late or slow.
     pub fn is_readable(&self, disk: DiskId) -> bool {
         self.health.is_readable(disk)
     }
 
-    /// Returns whether the disk is slow or was late with a write recently. Writes should then wait less for it.
+    /// Returns whether the disk is late, or another disk of its node has just become so. Writes should then wait
+    /// less for it.
     pub fn is_suspect(&self, disk: DiskId) -> bool {
         self.health.is_suspect(disk)
     }
 
-    /// Records that a write left out the disk because it was late: writes avoid the disk for a while.
+    /// Records that a write left out the disk because it was late. Requests avoid the disk until its node has
+    /// reported it as prompt for a while.
     pub fn report_late_write(&self, disk: DiskId) {
-        self.health.record_late_write(disk);
+        let layout = self.topology.current();
+        let disks = &layout.topology().disks;
+        let node = layout.disk(disk).map(|disk| disk.node);
+        // The disks of a node often hang together. But writes cannot do without all disks of the only node.
+        let is_single = disks.iter().all(|other| Some(other.node) == node);
+        let siblings = disks
+            .iter()
+            .filter(|other| !is_single && other.id != disk && Some(other.node) == node);
+        self.health
+            .record_late(disk, siblings.map(|other| other.id));
     }
 
     /// Records whether a read from the disk was late. After several late reads in a row, reads avoid the disk
@@ -438,7 +474,7 @@ impl ShardClient {
         Box::pin(async move {
             let no_disk = DiskId::new(0);
             let mut stub = self
-                .route(node, 0)
+                .route(node, DESCRIPTION_SLOT)
                 .map(storage_stub)
                 .ok_or_else(|| ShardError::unavailable(no_disk, "the node has no valid address"))?;
             let mut request = Request::new(DescribeRequest {});
@@ -446,7 +482,9 @@ impl ShardClient {
             let reply = stub.describe(request).await;
             let reply = reply.map_err(|status| ShardError::from_status(no_disk, &status))?;
             let reply = reply.into_inner();
-            let all_in_service = reply.disks.iter().all(|disk| disk.in_service);
+            let all_in_service = reply.disks.iter().all(|disk| {
+                disk.in_service && Duration::from_millis(disk.delay_ms.into()) < LATE_GRACE / 2
+            });
             let unlabelled = reply.disks.iter().filter(|disk| disk.disk.is_empty());
             let unlabelled = unlabelled
                 .map(|disk| {
@@ -566,6 +604,13 @@ impl ShardClient {
         let description = self.query_description(node).await.inspect_err(|error| {
             tracing::debug!(node = %node.id, %error, "failed to query a storage node");
             self.record_node_unavailable(layout, node.id);
+            // A node that refuses connections is down, and is used again as soon as it is back.
+            if self.health.now() >= queried_at + LATE_GRACE {
+                let disks = layout.topology().disks.iter();
+                for disk in disks.filter(|disk| disk.node == node.id) {
+                    self.health.record_late(disk.id, []);
+                }
+            }
         })?;
         let disks = &description.disks;
         self.health.record_description(disks, queried_at);
@@ -621,6 +666,8 @@ fn disk_summary(message: DiskSummaryMessage) -> Result<DiskSummary, ShardError> 
         health: disks::health_of(&message),
         health_reason: message.health_reason,
         latency: message.latency.map(Into::into),
+        delay: Duration::from_millis(message.delay_ms.into()),
+        is_hung: message.is_hung,
         scrub: message.scrub.map_or_default(Into::into),
         path: message.path,
         out_of_service: (!message.in_service).then_some(message.reason),

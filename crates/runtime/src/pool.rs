@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard};
 use std::task::{Poll, Waker};
 
@@ -22,7 +21,6 @@ pub struct ThreadPool {
     jobs: Arc<JobQueue>,
     permits: Arc<Semaphore>,
     jobs_max: usize,
-    finished: Arc<AtomicU64>,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
@@ -60,7 +58,6 @@ impl ThreadPool {
             jobs: Arc::default(),
             permits: Arc::new(Semaphore::new(jobs_max)),
             jobs_max,
-            finished: Arc::default(),
             threads: Mutex::default(),
         };
         pool.grow_to(threads)?;
@@ -94,10 +91,8 @@ impl ThreadPool {
         let permits = Arc::clone(&self.permits);
         let permit = permits.acquire_owned().await.map_err(|_| ThreadsClosed)?;
         let (reply, answer) = oneshot::channel();
-        let finished = Arc::clone(&self.finished);
         let job: Job = Box::new(move || {
             let result = job();
-            finished.fetch_add(1, Ordering::Relaxed);
             // The caller may have been cancelled; then the result is dropped.
             let _ = reply.send(result);
             drop(permit);
@@ -114,11 +109,6 @@ impl ThreadPool {
     /// Returns the number of threads.
     pub fn thread_count(&self) -> usize {
         self.threads.lock().len()
-    }
-
-    /// Returns the number of jobs that have finished so far.
-    pub fn finished_jobs(&self) -> u64 {
-        self.finished.load(Ordering::Relaxed)
     }
 
     /// Rejects new jobs and waits for the accepted ones. Blocks.
@@ -221,7 +211,6 @@ mod tests {
             });
             futures::future::try_join_all(jobs).await.unwrap();
         }
-        assert_eq!(pool.finished_jobs(), 400);
         pool.close();
         pool.grow_to(4).unwrap();
         assert_eq!((pool.thread_count(), pool.job_count()), (0, 0));

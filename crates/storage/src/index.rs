@@ -15,9 +15,10 @@ use std::fs::{self, File};
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::Path;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use cairn_runtime::RwLock;
+use cairn_runtime::illness::{Operation, Operations};
 use cairn_runtime::io_fault::IoFault;
 use cairn_types::id::BlobId;
 use rocksdb::{
@@ -100,6 +101,8 @@ pub struct Index {
     is_durable: bool,
     digests: digests::Digests,
     resources: DiskResources,
+    /// See `watch`.
+    operations: OnceLock<Operations>,
     /// Dropped after `db`, which waits for its jobs. An index in memory cannot hang, and has no claim.
     _threads: Option<PoolClaim>,
     /// Dropped after `db`: see `open_marker`.
@@ -159,6 +162,7 @@ impl Index {
             is_durable: true,
             digests: digests::Digests::default(),
             resources: resources.clone(),
+            operations: OnceLock::new(),
             _threads: Some(threads),
             marker: Arc::new(()),
         })
@@ -168,6 +172,12 @@ impl Index {
     /// reference to the index itself is already dead while RocksDB closes.
     pub(crate) fn open_marker(&self) -> Weak<()> {
         Arc::downgrade(&self.marker)
+    }
+
+    /// Records all further lookups, writes and syncs among the operations of the disk. Scans are left out, because
+    /// their time depends on their length.
+    pub(crate) fn watch(&self, operations: &Operations) {
+        self.operations.get_or_init(|| operations.clone());
     }
 
     /// Creates an empty index that keeps its files in memory. RocksDB creates `dir`, but leaves it empty.
@@ -183,6 +193,7 @@ impl Index {
             is_durable: false,
             digests: digests::Digests::default(),
             resources,
+            operations: OnceLock::new(),
             _threads: None,
             marker: Arc::new(()),
         })
@@ -232,6 +243,7 @@ impl Index {
     /// # Errors
     /// The index cannot be read.
     pub fn shard(&self, blob: BlobId, shard: u8) -> Result<Option<ShardRow>, IndexError> {
+        let _running = self.begin();
         self.with_db(|db| match db.get_pinned(key::shard(blob, shard))? {
             None => Ok(None),
             Some(value) => ShardRow::decode(&value)
@@ -245,6 +257,7 @@ impl Index {
     /// # Errors
     /// The index cannot be read.
     pub fn shards_of(&self, blob: BlobId) -> Result<Vec<(u8, ShardRow)>, IndexError> {
+        let _running = self.begin();
         let mut shards = Vec::new();
         // The bound keeps RocksDB from stepping over the deleted rows that follow.
         let mut read = ReadOptions::default();
@@ -350,6 +363,7 @@ impl Index {
     /// # Errors
     /// The index cannot be written; the changes may or may not have been applied.
     pub fn write(&self, batch: Batch) -> Result<(), IndexError> {
+        let _running = self.begin();
         self.with_db(|db| self.digests.write(db, batch))
     }
 
@@ -358,6 +372,7 @@ impl Index {
     /// # Errors
     /// The index cannot be written.
     pub fn sync(&self) -> Result<(), IndexError> {
+        let _running = self.begin();
         self.with_db(|db| Ok(db.flush_wal(self.is_durable)?))
     }
 
@@ -386,6 +401,10 @@ impl Index {
     pub fn flush(&self) -> Result<(), IndexError> {
         self.sync()?;
         self.with_db(|db| Ok(db.flush()?))
+    }
+
+    fn begin(&self) -> Option<Operation> {
+        self.operations.get().map(Operations::begin)
     }
 
     fn with_db<T>(&self, call: impl FnOnce(&DB) -> Result<T, IndexError>) -> Result<T, IndexError> {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use cairn_cluster_client::shards::FrameCheck;
 use cairn_erasure::frame::{FrameError, HASH_LEN, ShardRoot, verify_frames};
 use cairn_erasure::geometry::STRIPES_MAX;
+use cairn_runtime::illness::Operations;
 use cairn_runtime::pool::{ThreadPool, ThreadsClosed};
 use cairn_runtime::{Metrics, Mutex, SharedClock, disk_sleep, millis};
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
@@ -40,6 +41,7 @@ mod reader;
 mod recent_reads;
 mod scrub;
 mod sweep;
+mod watched;
 mod write_probe;
 mod writer;
 
@@ -65,6 +67,7 @@ use probe::Probes;
 use ranges::RangeReaders;
 use recent_reads::RecentReads;
 use scrub::Scrub;
+use watched::Watched;
 use write_probe::{ProbeShard, ProbeShards};
 use writer::{CellRecord, Command, Failure, SegmentWriter};
 
@@ -159,6 +162,8 @@ pub(crate) struct Core {
     damaged: DamagedCells,
     losses: Losses,
     faults: Faults,
+    /// Running calls to `disk` and to the index.
+    operations: Operations,
     probes: Probes,
     probe_shards: ProbeShards,
     recent_reads: RecentReads,
@@ -215,13 +220,19 @@ impl Shards {
         let scrub = Scrub::load(&*disk, opened_at, resources.scrub_bytes);
         let (damaged, is_list_lost) =
             DamagedCells::load(&*disk, label.disk, scrub.has_found_damage(), metrics);
+        let operations = Operations::new(Arc::clone(&clock));
+        recovered.registry.index().watch(&operations);
         let core = Arc::new(Core {
             damaged,
             losses: Losses::default(),
             scrub,
             pacing: Pacing::default(),
             garbage: Mutex::default(),
-            disk,
+            disk: Arc::new(Watched {
+                medium: disk,
+                operations: operations.clone(),
+            }),
+            operations,
             label,
             seed,
             registry: recovered.registry,
@@ -447,22 +458,17 @@ impl Shards {
         self.threads.run(move || core.status()).await?
     }
 
-    /// Like `status`, but with a timeout. After a timeout, the last known status is returned if the disk has
-    /// completed other jobs meanwhile, because it is then merely busy. Otherwise the disk counts as not
-    /// responding. A disk that sleeps is not measured.
+    /// Like `status`, but returns the last known status if the measurement takes longer than `limit`. A disk that
+    /// sleeps, or whose delay is that long already, is not measured.
     ///
     /// # Errors
-    /// The disk is out of service, or does not respond.
+    /// The disk is out of service.
     pub async fn status_within(&self, limit: Duration) -> Result<DiskStatus, OutOfService> {
-        if disk_sleep::is_asleep() {
+        if disk_sleep::is_asleep() || self.delay() >= limit {
             return self.core.cached_status();
         }
-        let finished_before = self.threads.finished_jobs();
-        match tokio::time::timeout(limit, self.status()).await {
-            Ok(status) => status,
-            Err(_) if self.threads.finished_jobs() > finished_before => self.core.cached_status(),
-            Err(_) => Err(OutOfService("the disk does not respond".to_owned())),
-        }
+        let measured = tokio::time::timeout(limit, self.status()).await;
+        measured.unwrap_or_else(|_| self.core.cached_status())
     }
 
     /// Returns the size of the reserve: the number of free bytes that shards may not use. Does not block.

@@ -253,7 +253,7 @@ impl Storage {
         self.slots().iter().filter_map(|slot| slot.info()).collect()
     }
 
-    /// Whether the disk in this directory has failed, hangs or is gone.
+    /// Whether the disk in this directory has failed, has hung for minutes or is gone.
     pub fn has_lost(&self, path: &Path) -> bool {
         self.find_slot_at(path)
             .is_some_and(|slot| matches!(slot.health().0, DiskHealth::Failed | DiskHealth::Gone))

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use cairn_runtime::ManualClock;
@@ -30,6 +30,7 @@ pub struct SimulatedDisk {
 #[derive(Debug, Clone)]
 struct Medium {
     state: Arc<Mutex<MediumState>>,
+    faults_changed: Arc<Condvar>,
     capacity_bytes: u64,
 }
 
@@ -82,6 +83,8 @@ pub struct Faults {
     /// Whether every sync fails. As on Linux, the unsynced changes then stay readable in the cache, but no later
     /// sync writes them.
     pub sync_fails: bool,
+    /// Whether changes of segments and files block until this fault ends, as on a frozen file system.
+    pub writes_hang: bool,
     /// Whether every read of a segment fails.
     pub read_fails: bool,
     /// Segment and offset of a block of 4 KiB that cannot be read.
@@ -116,6 +119,7 @@ impl SimulatedDisk {
         Self {
             medium: Medium {
                 state: Arc::default(),
+                faults_changed: Arc::default(),
                 capacity_bytes,
             },
             index_dir,
@@ -125,6 +129,7 @@ impl SimulatedDisk {
     /// Replaces all faults.
     pub fn set_faults(&self, faults: Faults) {
         self.lock().faults = faults;
+        self.medium.faults_changed.notify_all();
     }
 
     /// Returns the number of changes so far, counted in the same way as for `Faults::power_off_after`.
@@ -183,6 +188,7 @@ impl SimulatedDisk {
         Self {
             medium: Medium {
                 state: Arc::new(Mutex::new(state)),
+                faults_changed: Arc::default(),
                 capacity_bytes: self.medium.capacity_bytes,
             },
             index_dir,
@@ -229,7 +235,10 @@ impl Medium {
     }
 
     fn modify<T>(&self, change: impl FnOnce(&mut MediumState) -> io::Result<T>) -> io::Result<T> {
-        let mut state = self.lock();
+        let mut state = self
+            .faults_changed
+            .wait_while(self.lock(), |state| state.faults.writes_hang)
+            .unwrap_or_else(PoisonError::into_inner);
         state.check_power()?;
         state.mutations += 1;
         change(&mut state)

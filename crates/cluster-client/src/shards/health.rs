@@ -1,14 +1,15 @@
-//! Last known state of disks, so that reads and writes avoid unavailable, slow and full ones.
+//! Last known state of disks, so that reads and writes avoid unavailable, late, slow and full ones.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use cairn_runtime::illness::{Condition, is_late};
 use cairn_runtime::{RwLock, SharedClock};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::DiskId;
 
-use super::{DiskSummary, slow_among};
+use super::{DiskSummary, LATE_GRACE, slow_among};
 
 /// Interval of status queries to the nodes.
 pub(super) const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
@@ -24,15 +25,16 @@ const IDLE_GRACE: Duration = Duration::from_mins(1);
 /// recovered disk is soon used again.
 pub(super) const UNAVAILABLE_REFRESH_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Length of a quarantine: the time for which requests avoid a disk after a failure or delay.
+/// Length of a quarantine: the time for which requests avoid a disk after a failure.
 ///
 /// If the disk's node was unreachable, the quarantine ends as soon as the node reports the disk's status
-/// again. If a request to the disk failed or was late, the quarantine runs its full length, because the node
+/// again. If a request to the disk failed or reads were late, the quarantine runs its full length, because the node
 /// may report such a disk as in service.
 const QUARANTINE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Time for which a disk counts as suspect after a late write. Writes wait less long for suspect disks.
-const SUSPECT_TIMEOUT: Duration = Duration::from_secs(70);
+/// Time for which the other disks of a node are suspect after one has become late. It covers the next attempt of a
+/// write, which would otherwise wait as long again for each disk of a node that hangs.
+const SUSPECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Number of consecutive late reads after which further reads avoid the disk.
 const LATE_READS_MAX: u32 = 3;
@@ -52,6 +54,15 @@ pub(super) struct KnownDisks {
     used_at_secs: AtomicU64,
 }
 
+/// Fitness of a disk for new shards.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Writability {
+    Well,
+    /// The disk is prompt again, but has not been so for long.
+    Recovering,
+    Unwritable,
+}
+
 /// Known health of one disk. All times are on the monotonic clock.
 #[derive(Debug, Clone, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
@@ -61,14 +72,21 @@ struct DiskState {
     /// End of the quarantine after the disk or its node was unavailable.
     unavailable_until: Duration,
     unavailable_at: Duration,
-    late_to_write_until: Duration,
+    /// Ill from a late write or description until the descriptions have been prompt for a while.
+    condition: Condition,
+    /// Result of the last check that `condition` has recorded.
+    is_late: bool,
+    /// Delay in the last description; `None` if the disk is not open, or its node is unavailable.
+    delay: Option<Duration>,
     suspect_until: Duration,
     late_to_read_until: Duration,
     /// Number of consecutive late reads. It starts again from 0 when reads begin to avoid the disk.
     late_reads: u32,
     /// End of the `LATE_READ_INTERVAL` of the last late read that counted.
     same_stall_until: Duration,
+    /// Whether the node reports the disk as out of service, unless the disk only recovers from a hang.
     out_of_service: bool,
+    is_hung: bool,
     /// Whether the node's last status report announced its stop.
     is_stopping: bool,
     /// Whether the node's last status report showed too little free space, or a write has since failed for
@@ -85,6 +103,15 @@ struct DiskState {
 impl DiskState {
     fn is_available(&self, now: Duration) -> bool {
         self.failed_until <= now && self.unavailable_until <= now
+    }
+
+    const fn is_ill(&self) -> bool {
+        self.condition.is_ill() || self.is_hung
+    }
+
+    fn record_check(&mut self, now: Duration, is_late: bool) {
+        self.is_late = is_late;
+        self.condition.record(now, is_late);
     }
 }
 
@@ -132,6 +159,7 @@ impl KnownDisks {
     pub(super) fn record_unavailable(&self, disk: DiskId) {
         let now = self.clock.monotonic();
         self.update(disk, |state| {
+            state.delay = None;
             state.unavailable_at = now;
             state.unavailable_until = now + QUARANTINE_TIMEOUT;
         });
@@ -142,12 +170,19 @@ impl KnownDisks {
         self.update(disk, |state| state.is_full = true);
     }
 
-    pub(super) fn record_late_write(&self, disk: DiskId) {
+    /// Records that a request to the disk was late, and makes its `siblings` suspect. A disk that was suspect itself
+    /// had less time, and so casts no suspicion.
+    pub(super) fn record_late(&self, disk: DiskId, siblings: impl IntoIterator<Item = DiskId>) {
         let now = self.clock.monotonic();
-        self.update(disk, |state| {
-            state.late_to_write_until = now + QUARANTINE_TIMEOUT;
-            state.suspect_until = now + SUSPECT_TIMEOUT;
-        });
+        let mut states = self.disks.write();
+        let state = states.entry(disk).or_default();
+        let was_suspect = state.suspect_until > now;
+        state.record_check(now, true);
+        if !was_suspect {
+            for sibling in siblings {
+                states.entry(sibling).or_default().suspect_until = now + SUSPECT_TIMEOUT;
+            }
+        }
     }
 
     pub(super) fn record_read(&self, disk: DiskId, is_late: bool) {
@@ -183,7 +218,10 @@ impl KnownDisks {
                 if state.unavailable_at <= queried_at {
                     state.unavailable_until = Duration::ZERO;
                 }
-                state.out_of_service = disk.out_of_service.is_some();
+                let is_recovering = disk.is_hung && disk.delay < LATE_GRACE;
+                state.out_of_service = disk.out_of_service.is_some() && !is_recovering;
+                state.is_hung = disk.is_hung;
+                state.delay = disk.is_open().then_some(disk.delay);
                 state.is_full = disk.available_bytes < MIN_FREE_BYTES;
                 state.is_read_only = disk.health == DiskHealth::ReadOnly;
                 state.available_bytes = Some(disk.available_bytes);
@@ -191,6 +229,25 @@ impl KnownDisks {
                 state.seeks_slowly = disk.latency.is_some_and(|latency| latency.seeks_slowly());
             });
         }
+        for disk in disks {
+            self.judge_delay(disk);
+        }
+    }
+
+    /// Compares the delay of a disk with the last known ones of all other disks, on any node.
+    fn judge_delay(&self, disk: &DiskSummary) {
+        let now = self.clock.monotonic();
+        let mut states = self.disks.write();
+        let others = states.iter().filter(|(other, _)| **other != disk.disk);
+        let is_late = is_late(
+            disk.delay,
+            LATE_GRACE,
+            others.filter_map(|(_, state)| state.delay),
+        );
+        states
+            .entry(disk.disk)
+            .or_default()
+            .record_check(now, is_late);
     }
 
     /// Compares the latencies of all disks that were reported, and records which disks are slow.
@@ -209,13 +266,19 @@ impl KnownDisks {
         }
     }
 
-    pub(super) fn is_writable(&self, disk: DiskId) -> bool {
+    pub(super) fn writability(&self, disk: DiskId) -> Writability {
         let now = self.clock.monotonic();
         let disks = self.disks.read();
-        disks.get(&disk).is_none_or(|state| {
-            let is_prompt = state.is_available(now) && state.late_to_write_until <= now;
+        disks.get(&disk).map_or(Writability::Well, |state| {
+            let is_prompt = state.is_available(now) && !state.is_late;
             let takes_shards = !state.is_full && !state.is_read_only && !state.is_stopping;
-            !state.out_of_service && takes_shards && is_prompt
+            if state.out_of_service || !takes_shards || !is_prompt {
+                Writability::Unwritable
+            } else if state.is_ill() {
+                Writability::Recovering
+            } else {
+                Writability::Well
+            }
         })
     }
 
@@ -248,7 +311,7 @@ impl KnownDisks {
         let disks = self.disks.read();
         disks.get(&disk).is_none_or(|state| {
             let is_prompt = state.is_available(now) && state.late_to_read_until <= now;
-            !state.out_of_service && !state.is_slow && is_prompt
+            !state.out_of_service && !state.is_slow && !state.is_ill() && is_prompt
         })
     }
 
@@ -256,7 +319,7 @@ impl KnownDisks {
         let now = self.clock.monotonic();
         let disks = self.disks.read();
         let state = disks.get(&disk);
-        state.is_some_and(|state| state.is_slow || state.suspect_until > now)
+        state.is_some_and(|state| state.is_late || state.suspect_until > now)
     }
 
     pub(super) fn is_slow(&self, disk: DiskId) -> bool {
@@ -286,7 +349,7 @@ impl KnownDisks {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use cairn_runtime::ManualClock;
     use cairn_types::time::Timestamp;
 
@@ -370,17 +433,55 @@ mod tests {
     }
 
     #[test]
-    fn late_writes_do_not_affect_reads_and_late_reads_do_not_affect_writes() {
+    fn late_disk_is_avoided_until_its_node_has_reported_it_as_prompt_for_a_while() {
         let clock = ManualClock::new(Timestamp::from_millis(1_000));
         let health = KnownDisks::new(clock.clone());
         let disk = DiskId::new(1);
-        health.record_late_write(disk);
-        assert!(!health.is_writable(disk) && health.is_readable(disk));
-        clock.advance(QUARANTINE_TIMEOUT);
-        assert!(health.is_writable(disk) && health.is_suspect(disk));
-        clock.advance(SUSPECT_TIMEOUT);
-        assert!(!health.is_suspect(disk));
+        let describe_after = |secs, delay_secs| {
+            clock.advance(Duration::from_secs(secs));
+            health.record_description(&[delayed(1, delay_secs), delayed(2, 0)], health.now());
+            (health.writability(disk), health.is_readable(disk))
+        };
+        health.record_late(disk, []);
+        assert_eq!(describe_after(60, 62), (Writability::Unwritable, false));
+        assert_eq!(describe_after(1, 0), (Writability::Recovering, false));
+        assert_eq!(describe_after(9, 0), (Writability::Recovering, false));
+        assert_eq!(describe_after(1, 0), (Writability::Well, true));
+    }
 
+    #[test]
+    fn disks_of_a_node_are_late_only_beside_prompt_disks_of_other_nodes() {
+        for (others_secs, is_writable) in [(0, false), (2, true)] {
+            let health = KnownDisks::new(ManualClock::new(Timestamp::from_millis(1_000)));
+            let others = [3, 4, 5, 6].map(|id| delayed(id, others_secs));
+            health.record_description(&others, health.now());
+            health.record_description(&[delayed(1, 3), delayed(2, 3)], health.now());
+            let writable = [1, 2, 3].map(|id| health.is_writable(DiskId::new(id)));
+            assert_eq!(writable, [is_writable, is_writable, true]);
+        }
+    }
+
+    #[test]
+    fn suspicion_of_a_sibling_is_short_and_does_not_spread() {
+        let clock = ManualClock::new(Timestamp::from_millis(1_000));
+        let health = KnownDisks::new(clock.clone());
+        let disks = [1, 2, 3].map(DiskId::new);
+        health.record_late(disks[0], [disks[1], disks[2]]);
+        assert_eq!(disks.map(|disk| health.is_suspect(disk)), [true; 3]);
+        clock.advance(SUSPECT_TIMEOUT / 2);
+        health.record_late(disks[1], [disks[0], disks[2]]);
+        clock.advance(SUSPECT_TIMEOUT / 2);
+        assert_eq!(
+            disks.map(|disk| health.is_suspect(disk)),
+            [true, true, false]
+        );
+    }
+
+    #[test]
+    fn late_reads_do_not_affect_writes() {
+        let clock = ManualClock::new(Timestamp::from_millis(1_000));
+        let health = KnownDisks::new(clock.clone());
+        let disk = DiskId::new(1);
         for is_late in [true, true, false, true, true] {
             health.record_read(disk, is_late);
             clock.advance(LATE_READ_INTERVAL);
@@ -407,6 +508,21 @@ mod tests {
         assert!(!health.is_readable(disk));
     }
 
+    /// Returns the summary of a disk in service with this delay.
+    pub(in crate::shards) fn delayed(id: u128, secs: u64) -> DiskSummary {
+        DiskSummary {
+            disk: DiskId::new(id),
+            delay: Duration::from_secs(secs),
+            ..summary(None, u64::MAX)
+        }
+    }
+
+    impl KnownDisks {
+        fn is_writable(&self, disk: DiskId) -> bool {
+            self.writability(disk) == Writability::Well
+        }
+    }
+
     fn summary(out_of_service: Option<&str>, available_bytes: u64) -> DiskSummary {
         DiskSummary {
             disk: DiskId::new(1),
@@ -420,6 +536,8 @@ mod tests {
             health: DiskHealth::In,
             health_reason: String::new(),
             latency: None,
+            delay: Duration::ZERO,
+            is_hung: false,
             scrub: crate::shards::ScrubProgress::default(),
         }
     }

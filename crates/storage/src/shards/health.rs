@@ -1,14 +1,16 @@
-//! Health of a disk: the handling of its errors, and the check for changes made behind the process's back.
+//! Health of a disk: the handling of its errors and hangs, and the check for changes made behind the process's back.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use cairn_runtime::Mutex;
+use cairn_cluster_client::shards::{HUNG_GRACE, LATE_GRACE};
+use cairn_runtime::illness::{Change, Condition, is_late};
 use cairn_runtime::io_fault::{IoFault, explained, is_full};
+use cairn_runtime::{Mutex, disk_sleep};
 use cairn_types::cluster::DiskHealth;
 
 use super::{Core, OutOfService, Shards, WriteError, damage, losses};
@@ -17,9 +19,8 @@ use crate::label::{self, Label};
 /// Interval between two checks of a disk.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Number of check intervals without any response, two minutes, after which a disk counts as failed. They are
-/// counted instead of timed, so that a pause of the whole process does not count.
-const SILENT_INTERVALS_MAX: u32 = 40;
+/// Delay at which a hung disk counts as failed, so that its shards are rebuilt elsewhere.
+const FAILURE_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Number of unreadable areas within [`BAD_AREA_WINDOW_MS`] after which a disk is taken out of service. A few
 /// bad sectors are tolerated, because their data can be reconstructed from other disks. Many of them mean
@@ -44,8 +45,8 @@ pub(super) struct Faults {
     /// Reason why the disk serves only reads. Never cleared, because unsynced data may have been lost.
     read_only: OnceLock<String>,
     is_full: AtomicBool,
-    /// Number of consecutive check intervals in which the disk has completed no job.
-    silent_intervals: AtomicU32,
+    /// Ill while the disk counts as hung.
+    condition: Mutex<Condition>,
     /// Time of the last read error in each unreadable area, in milliseconds of the monotonic clock. The key
     /// is the segment and the number of the area in it.
     bad_areas: Mutex<BTreeMap<(u32, u64), u64>>,
@@ -60,7 +61,11 @@ impl Shards {
         if let Some(outage) = faults.outage.get() {
             return outage.clone();
         }
-        if faults.silent_intervals.load(Ordering::Relaxed) >= SILENT_INTERVALS_MAX {
+        // After a pause of the whole process, the delay is long, but the disk has not been ill for long.
+        let ill_since = faults.condition.lock().ill_since();
+        let is_long_ill =
+            ill_since.is_some_and(|since| core.clock.monotonic() >= since + FAILURE_TIMEOUT / 2);
+        if is_long_ill && self.delay() >= FAILURE_TIMEOUT {
             let reason = "the disk has not responded for two minutes";
             return (DiskHealth::Failed, reason.to_owned());
         }
@@ -80,6 +85,36 @@ impl Shards {
         (DiskHealth::In, String::new())
     }
 
+    /// Returns the age of the disk's oldest operation that has not returned; zero while the disks sleep or spin up.
+    /// Does not block.
+    pub fn delay(&self) -> Duration {
+        if disk_sleep::is_asleep() {
+            return Duration::ZERO;
+        }
+        self.core.operations.delay()
+    }
+
+    /// Compares the disk's delay with those of the node's other disks, and returns whether the disk counts as hung.
+    /// Does not block.
+    ///
+    /// A hung disk still accepts requests, because only their sender can decide to do without the disk.
+    pub fn judge(&self, others: impl IntoIterator<Item = Duration>) -> bool {
+        let delay = self.delay();
+        let mut condition = self.core.faults.condition.lock();
+        let grace = if condition.is_ill() {
+            LATE_GRACE
+        } else {
+            HUNG_GRACE
+        };
+        let disk = self.core.label.disk;
+        match condition.record(self.core.clock.monotonic(), is_late(delay, grace, others)) {
+            Some(Change::FellIll) => tracing::warn!(%disk, ?delay, "disk hangs"),
+            Some(Change::Recovered) => tracing::info!(%disk, "disk has recovered from a hang"),
+            None => {}
+        }
+        condition.is_ill()
+    }
+
     /// Returns the reason why the disk is out of service, or `None` if it is in service.
     pub fn out_of_service(&self) -> Option<&str> {
         let outage = self.core.faults.outage.get();
@@ -93,21 +128,7 @@ impl Shards {
     /// The disk is out of service.
     pub async fn check(&self) -> Result<(), OutOfService> {
         let core = Arc::clone(&self.core);
-        let mut checking = std::pin::pin!(self.threads.run(move || core.check()));
-        let silent_intervals = &self.core.faults.silent_intervals;
-        let checked = loop {
-            let finished_before = self.threads.finished_jobs();
-            match tokio::time::timeout(CHECK_INTERVAL, &mut checking).await {
-                Ok(checked) => break checked,
-                Err(_) if self.threads.finished_jobs() > finished_before => {
-                    silent_intervals.store(0, Ordering::Relaxed);
-                }
-                Err(_) => {
-                    silent_intervals.fetch_add(1, Ordering::Relaxed);
-                }
-            }
-        };
-        silent_intervals.store(0, Ordering::Relaxed);
+        let checked = self.threads.run(move || core.check()).await;
         self.follow_device();
         checked?
     }
@@ -128,6 +149,10 @@ impl Core {
             None => Ok(()),
             Some(reason) => Err(OutOfService(reason.clone())),
         }
+    }
+
+    pub(super) fn is_hung(&self) -> bool {
+        self.faults.condition.lock().is_ill()
     }
 
     pub(crate) fn is_read_only(&self) -> bool {

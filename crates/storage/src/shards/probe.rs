@@ -110,21 +110,25 @@ impl Shards {
 }
 
 impl Core {
-    /// Probes the disk if it was used since the last probe, or if a recent probe was slow. An idle, healthy
-    /// disk is left alone. Blocks.
+    /// Probes the disk if it was used since the last probe, if a recent probe was slow, or if it has yet to recover
+    /// from a hang. An idle, healthy disk is left alone. Blocks.
     pub(super) fn probe_if_due(&self) {
+        let is_hung = self.is_hung();
         let traffic_bytes = self.metrics.read_bytes.get() + self.metrics.written_bytes.get();
         let is_due = {
             let mut history = self.probes.lock();
             let is_hard_disk = history.is_hard_disk();
-            if is_hard_disk && self.monotonic() < history.probed_at + HARD_DISK_INTERVAL_MS {
+            if is_hard_disk
+                && !is_hung
+                && self.monotonic() < history.probed_at + HARD_DISK_INTERVAL_MS
+            {
                 return;
             }
             let earlier_bytes = std::mem::replace(&mut history.traffic_bytes, traffic_bytes);
             let mut times = history.times.iter();
             let was_slow =
                 times.any(|(sync, read)| *sync.max(read) >= Latency::recovered(is_hard_disk));
-            earlier_bytes != traffic_bytes || was_slow
+            earlier_bytes != traffic_bytes || was_slow || is_hung
         };
         if !is_due || self.check_not_read_only().is_err() {
             return;

@@ -24,7 +24,7 @@ pub(super) fn open(dir: &std::path::Path) -> Arc<Shards> {
 }
 
 #[tokio::test]
-async fn busy_disk_is_in_service_and_hanging_disk_is_not() {
+async fn disk_whose_threads_are_busy_has_its_last_status_and_no_delay() {
     let dir = tempfile::tempdir().unwrap();
     let shards = open(dir.path());
     let status = shards.status().await.unwrap();
@@ -37,23 +37,12 @@ async fn busy_disk_is_in_service_and_hanging_disk_is_not() {
         jobs.push(shards.threads.run(move || closed.recv().is_err()));
     }
     let mut all_done = futures::future::join_all(jobs);
-    let soon = Duration::from_millis(100);
     tokio::select! {
         biased;
         _ = &mut all_done => unreachable!("the jobs are blocked"),
-        hanging = shards.status_within(soon) => {
-            assert_eq!(hanging.unwrap_err().0, "the disk does not respond");
-        }
+        busy = shards.status_within(Duration::from_millis(1)) => assert_eq!(busy, Ok(status)),
     }
-    let one_is_done = async {
-        let let_go = async { drop(gates.swap_remove(0)) };
-        tokio::join!(shards.status_within(10 * soon), let_go).0
-    };
-    tokio::select! {
-        biased;
-        _ = &mut all_done => unreachable!("the other jobs are blocked"),
-        busy = one_is_done => assert_eq!(busy, Ok(status)),
-    }
+    assert_eq!(shards.delay(), Duration::ZERO);
     gates.clear();
     assert!(all_done.await.iter().all(|done| *done == Ok(true)));
     shards.close();
@@ -160,7 +149,7 @@ async fn aborted_cells_that_a_stalled_index_does_not_cover_are_not_settled() {
 }
 
 #[tokio::test]
-async fn cell_is_located_and_read_in_one_job() {
+async fn cell_is_located_and_read_in_one_call() {
     let dir = tempfile::tempdir().unwrap();
     let shards = open(dir.path());
     let blob = BlobId::from_bits(7);
@@ -173,9 +162,7 @@ async fn cell_is_located_and_read_in_one_job() {
     writer.write_cell(0, cell.clone(), hashes).await.unwrap();
     writer.finish().await.unwrap();
 
-    let before = shards.threads.finished_jobs();
     assert_eq!(read(0).await.unwrap().unwrap().data, cell);
-    assert_eq!(shards.threads.finished_jobs(), before + 1);
     assert_eq!(read(1).await, Ok(Err(ReadError::OutOfRange)));
     shards.close();
 }

@@ -9,6 +9,8 @@ mod crash;
 #[cfg(test)]
 mod golden;
 #[cfg(test)]
+mod hangs;
+#[cfg(test)]
 mod hard_disk;
 #[cfg(test)]
 mod index_location;

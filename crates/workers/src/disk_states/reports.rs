@@ -118,8 +118,8 @@ impl NodeReports {
         (recorded.health != DiskHealth::Failed).then(|| (DiskHealth::Gone, reason.to_owned()))
     }
 
-    /// Records which of the listed disks are being opened. A report does not distinguish that from a disk that is
-    /// being closed or has just stopped responding, but these states end within minutes.
+    /// Records which of the listed disks are being opened. A disk that is being closed or hangs is treated alike,
+    /// so that a short hang changes nothing in the topology. These states normally end within minutes.
     pub(super) fn record_opening(&mut self, listed: &BTreeMap<DiskId, DiskSummary>, now: Duration) {
         let earlier = std::mem::take(&mut self.opening_since);
         for (disk, summary) in listed {
@@ -149,12 +149,12 @@ impl NodeReports {
         }
         let is_overdue =
             !self.is_opening(disk, now) && layout.condition(disk).health != DiskHealth::Failed;
-        is_overdue.then(|| {
-            (
-                DiskHealth::Gone,
-                "its node has not opened it within an hour".to_owned(),
-            )
-        })
+        let reason = if summary.is_hung {
+            "it has hung again and again for an hour"
+        } else {
+            "its node has not opened it within an hour"
+        };
+        is_overdue.then(|| (DiskHealth::Gone, reason.to_owned()))
     }
 }
 
@@ -211,6 +211,8 @@ mod tests {
             health: DiskHealth::In,
             health_reason: String::new(),
             latency: None,
+            delay: Duration::ZERO,
+            is_hung: false,
             scrub: ScrubProgress::default(),
         };
         let listed = BTreeMap::from([(DISK.id, summary.clone())]);

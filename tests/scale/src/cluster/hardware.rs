@@ -142,6 +142,8 @@ impl Hardware {
                 },
                 health_reason: String::new(),
                 latency: None,
+                delay: Duration::ZERO,
+                is_hung: false,
                 scrub: ScrubProgress::default(),
             }
         };

@@ -15,7 +15,7 @@ pub(super) fn of(inventory: &Inventory<'_>, disk: DiskId) -> DiskCondition {
     let recorded = inventory.layout.condition(disk);
     let (health, reason) = match inventory.presence(disk) {
         Presence::Reported(summary) => match &summary.out_of_service {
-            Some(reason) if summary.health == DiskHealth::In => {
+            Some(reason) if summary.health == DiskHealth::In || summary.is_hung => {
                 (DiskHealth::Failed, reason.as_str())
             }
             _ => (summary.health, summary.health_reason.as_str()),

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use cairn_cluster_client::shards::{DiskSummary, NodeDescription};
+use cairn_cluster_client::shards::{DiskSummary, NodeDescription, mark_hung};
 use cairn_cluster_client::topology::Layout;
 use cairn_types::cluster::{PlacementGroup, StorageNode};
 use cairn_types::id::{DiskId, NodeId, PoolId};
@@ -46,7 +46,8 @@ pub(crate) enum Presence<'a> {
 
 impl<'a> Inventory<'a> {
     /// Combines a topology with the reports of its storage nodes, given in the same order.
-    pub(crate) fn new(layout: &'a Layout, reports: Vec<NodeReport>) -> Self {
+    pub(crate) fn new(layout: &'a Layout, mut reports: Vec<NodeReport>) -> Self {
+        mark_hung(reports.iter_mut().flatten());
         let ids = layout.topology().nodes.iter().map(|node| node.id);
         Self {
             layout,

@@ -249,7 +249,9 @@ impl<'a> StorageReport<'a> {
             recorded_path: site.map_or_default(|site| site.path.clone()),
             devices: devices.map(Into::into).collect(),
         };
-        if state == ServiceState::OutOfService {
+        if summary.is_some_and(|summary| summary.is_hung) {
+            self.findings.push(self.hung(&status, &loss));
+        } else if state == ServiceState::OutOfService {
             self.findings.push(self.out_of_service(&status, &loss));
         }
         self.disks.push(status);
@@ -338,6 +340,24 @@ impl<'a> StorageReport<'a> {
             format!(
                 "if you can, {remedy} {} and restart {node}; {IN_PLACE}",
                 disk.path
+            ),
+            format!("cairn admin disk replace {}", self.target_of(id)),
+        )
+    }
+
+    fn hung(&self, disk: &DiskStatus, loss: &str) -> Finding {
+        let id = disk.disk;
+        let name = self.name_of(id, &disk.node);
+        let path = self.directory_of(id).map_or(&disk.path, |one| &one.path);
+        let machine = match self.server {
+            Some(_) => String::new(),
+            None => format!(" on the machine of {}", disk.node),
+        };
+        let cause = format!("{name} hangs ({}){loss}", disk.reason);
+        FindingKind::DiskOutOfService.about(id, cause).cure_with(
+            format!(
+                "check `dmesg` and the device, cable and mount of {path}{machine}; the disk returns by itself once \
+                 it responds; {IN_PLACE}"
             ),
             format!("cairn admin disk replace {}", self.target_of(id)),
         )
