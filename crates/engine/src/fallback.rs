@@ -7,15 +7,18 @@ use std::time::Duration;
 
 use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::topology::pools::{self, TopologyConflicts};
-use cairn_cluster_client::{MutateError, QueryError};
+use cairn_cluster_client::{MutateError, QueryError, ShardClient};
 use cairn_runtime::phases::{self, Phase};
 use cairn_runtime::{Mutex, random};
+use cairn_types::id::DiskId;
 use cairn_types::namespace::RootMutation;
 use cairn_types::storage_class::StorageClass;
 use tokio::time::timeout;
 
 use crate::engine::SharedEngine;
-use crate::placement::{Choice, NewFallback, NoPlacement, Placement, choose, default_disks};
+use crate::placement::{
+    Choice, DiskStates, NewFallback, NoPlacement, Placement, choose, default_disks,
+};
 
 /// Interval at which the search for a placement is repeated while too few nodes are live.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(250);
@@ -79,12 +82,59 @@ pub(crate) async fn find_placement(
 /// Returns whether an existing group has a write quorum for a blob of `class`, by the cached state of the disks.
 pub(crate) fn has_placement(shared: &SharedEngine, class: StorageClass) -> bool {
     let choice = choose_in(shared, &shared.topology.current(), class);
-    let Ok(Some(placement)) = choice.map(Choice::existing) else {
-        return false;
+    matches!(choice.map(Choice::existing), Ok(Some(placement)) if has_quorum(&placement, &shared.shards))
+}
+
+/// Returns whether a blob of `class` could be written without these disks, if necessary to a new fallback group.
+pub(crate) fn has_placement_without(
+    shared: &SharedEngine,
+    class: StorageClass,
+    avoided: &[DiskId],
+) -> bool {
+    let disks = OtherDisks {
+        shards: &shared.shards,
+        avoided,
     };
+    let layout = shared.topology.current();
+    match choose(&layout, class, &disks, &shared.rankings, random::below) {
+        Ok(Choice::Placement(placement)) => has_quorum(&placement, &disks),
+        Ok(Choice::Fallback(_)) => true,
+        Err(_) => false,
+    }
+}
+
+fn has_quorum(placement: &Placement, disks: &impl DiskStates) -> bool {
     let members = placement.group.members.iter();
-    let writable = members.filter(|disk| shared.shards.is_writable(**disk));
+    let writable = members.filter(|disk| disks.is_writable(**disk));
     writable.count() >= placement.profile.k() + placement.spare_shards
+}
+
+/// Known state of the disks, in which the `avoided` ones take no writes.
+struct OtherDisks<'a> {
+    shards: &'a ShardClient,
+    avoided: &'a [DiskId],
+}
+
+impl DiskStates for OtherDisks<'_> {
+    fn is_writable(&self, disk: DiskId) -> bool {
+        !self.avoided.contains(&disk) && self.shards.is_writable(disk)
+    }
+
+    fn is_slow(&self, disk: DiskId) -> bool {
+        self.shards.is_slow(disk)
+    }
+
+    fn is_away(&self, disk: DiskId) -> bool {
+        self.shards.is_away(disk)
+    }
+
+    fn available_bytes(&self, disk: DiskId) -> Option<u64> {
+        self.shards.available_bytes(disk)
+    }
+
+    fn live_bytes(&self, disk: DiskId) -> u64 {
+        self.shards.live_bytes(disk)
+    }
 }
 
 /// Returns whether lack of space is the main reason why disks reject writes: some are full, and no more than

@@ -360,7 +360,7 @@ impl Engine {
         {
             let staged = std::mem::take(extents);
             *extents =
-                Box::pin(self.rewrite_weak::<S::Error>(staged, &weak, class, &mut uncommitted))
+                Box::pin(self.rewrite_weak::<S::Error>(staged, weak, class, &mut uncommitted))
                     .await?;
         }
         Ok(StagedBody {

@@ -189,7 +189,7 @@ async fn write_to<S: Source>(
     let whole_blob = first.is_last.then(|| first.received.clone());
     let profile = stripes.profile();
     let blob = new_blob(shared, placement, profile, &mut writer.uncommitted);
-    let mut uploads = ShardUploads::start(shared, placement, &blob, may_fall_short);
+    let mut uploads = ShardUploads::start(shared, placement, &blob, writer.class, may_fall_short);
     if whole_blob.is_none()
         && let Err(error) = uploads.await_accepted().await
     {

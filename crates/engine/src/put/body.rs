@@ -44,7 +44,7 @@ pub(crate) struct BodyWriter<'a, S> {
     pub(super) digest: Md5Digest,
     pub(super) chunks: ChunkHasher,
     pub(super) uncommitted: UncommittedBlobs,
-    /// Blobs with `k+1` durable shards but without their write quorum, which the caller must rewrite before it commits.
+    /// Blobs with at least `k` durable shards but without their write quorum, which the caller must rewrite before it commits.
     /// With `None`, no such blob is returned: the write waits for all disks that the quorum needs, or fails.
     pub(super) weak_blobs: Option<Vec<BlobId>>,
 }

@@ -14,6 +14,7 @@ use futures::future::BoxFuture;
 
 use super::body::{BodyFormat, BodyWriter};
 use crate::abandoned::UncommittedBlobs;
+use crate::copy::CopySource;
 use crate::engine::Engine;
 use crate::error::{ReadError, StageError};
 use crate::source::{Body, BodyLength};
@@ -110,13 +111,26 @@ impl Engine {
         group: GroupId,
         class: StorageClass,
     ) -> Result<(Vec<Extent>, UncommittedBlobs), StageError<ReadError>> {
+        let (mut writer, len) = self.open_copy(old, group, class).await?;
+        let new = writer.write_blobs(len).await?;
+        Ok((new, writer.finish().await?))
+    }
+
+    /// Returns the writer for `copy_blobs`, and the number of bytes to write.
+    pub(super) async fn open_copy(
+        &self,
+        old: &[Extent],
+        group: GroupId,
+        class: StorageClass,
+    ) -> Result<(BodyWriter<'_, CopySource>, u64), StageError<ReadError>> {
         let source = self.staged_source(old).await.map_err(StageError::Source)?;
         let len = source.len();
         let body = Body::new(source, BodyLength::Known(len));
         let format = BodyFormat::as_stored(old.iter().any(|extent| extent.cipher != 0));
-        let mut writer = BodyWriter::new(&self.shared, group, body, format, class);
-        let new = writer.write_blobs(len).await?;
-        Ok((new, writer.finish().await?))
+        Ok((
+            BodyWriter::new(&self.shared, group, body, format, class),
+            len,
+        ))
     }
 
     /// Whether `new` is whole, in the pool of `class`, and protected well enough to replace `old`.

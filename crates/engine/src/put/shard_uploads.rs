@@ -9,12 +9,14 @@ use cairn_erasure::ShardRoot;
 use cairn_runtime::phases;
 use cairn_types::cluster::Profile;
 use cairn_types::id::{BlobId, DiskId};
+use cairn_types::storage_class::StorageClass;
 use futures::stream::FuturesUnordered;
 use tokio::sync::oneshot;
 
 use super::stragglers::{ShardResults, await_shards};
 use crate::budget::Reservation;
 use crate::engine::SharedEngine;
+use crate::fallback::has_placement_without;
 use crate::placement::Placement;
 
 /// Maximum number of cells queued for one disk. A disk can fall behind the others by this many cells, plus
@@ -83,6 +85,7 @@ pub(super) struct NoQuorum {
 /// received.
 pub(super) struct ShardUploads<'a> {
     shared: &'a SharedEngine,
+    class: StorageClass,
     uploads: Vec<ShardUpload>,
     /// Number of shards that a committed blob must have.
     write_quorum: usize,
@@ -116,12 +119,14 @@ struct UploadStream {
 impl<'a> ShardUploads<'a> {
     /// Starts the upload of every shard whose disk `placement` does not mark as unavailable.
     ///
-    /// With `may_fall_short`, failed and late disks are left out while `k+1` shards remain, even if the write quorum
-    /// needs them. The caller then writes the blob again, which is faster than waiting for a disk that hangs.
+    /// With `may_fall_short`, the uploads go on while `k` shards remain, even if the write quorum needs more. The
+    /// caller then writes the blob again, which is faster than waiting for a disk that hangs. Late disks are left
+    /// out only if other disks can take a blob of `class`.
     pub(super) fn start(
         shared: &'a SharedEngine,
         placement: &Placement,
         blob: &NewBlob,
+        class: StorageClass,
         may_fall_short: bool,
     ) -> Self {
         let write_quorum = blob.profile.k() + placement.spare_shards;
@@ -143,10 +148,11 @@ impl<'a> ShardUploads<'a> {
         });
         Self {
             shared,
+            class,
             uploads: uploads.collect(),
             write_quorum,
             quorum: if may_fall_short {
-                blob.profile.write_quorum()
+                blob.profile.k()
             } else {
                 write_quorum
             },
@@ -159,7 +165,6 @@ impl<'a> ShardUploads<'a> {
     /// unless a write quorum remains.
     pub(super) async fn await_accepted(&mut self) -> Result<(), NoQuorum> {
         let expected: Vec<u8> = self.remaining_shards().collect();
-        let suspects = self.suspects();
         let shards = &self.shared.shards;
         let pending: FuturesUnordered<_> = self
             .uploads
@@ -172,10 +177,7 @@ impl<'a> ShardUploads<'a> {
                 })
             })
             .collect();
-        let limits = &self.shared.config.stragglers;
-        let clock = &self.shared.clock;
-        let accepted = await_shards(pending, self.quorum, &suspects, limits, clock).await;
-        self.report_stragglers(&expected, &accepted);
+        let accepted = self.await_step(pending, &expected).await;
         for upload in &mut self.uploads {
             if !accepted.has_succeeded(upload.shard) {
                 upload.stream = None;
@@ -218,12 +220,8 @@ impl<'a> ShardUploads<'a> {
                 })
             })
             .collect();
-        let suspects = self.suspects();
-        let limits = &self.shared.config.stragglers;
-        let clock = &self.shared.clock;
-        let sent = await_shards(sends, self.quorum, &suspects, limits, clock).await;
         let expected: Vec<u8> = self.remaining_shards().collect();
-        self.report_stragglers(&expected, &sent);
+        let sent = self.await_step(sends, &expected).await;
         for upload in &mut self.uploads {
             let Some(stream) = &mut upload.stream else {
                 continue;
@@ -249,8 +247,8 @@ impl<'a> ShardUploads<'a> {
     pub(super) fn leave_out_stalled(&mut self) {
         let is_stalled =
             |upload: &ShardUpload| upload.stream.is_some() && upload.in_flight.strong_count() > 0;
-        let stalled = self.uploads.iter().filter(|upload| is_stalled(upload));
-        if self.remaining_shards().count() < self.quorum + stalled.count() {
+        let is_prompt = |upload: &ShardUpload| upload.stream.is_some() && !is_stalled(upload);
+        if !self.uploads.iter().any(is_stalled) || !self.may_go_on_with(is_prompt) {
             return;
         }
         for upload in self.uploads.iter_mut().filter(|upload| is_stalled(upload)) {
@@ -264,7 +262,6 @@ impl<'a> ShardUploads<'a> {
     /// root hash on the disk differs from the one computed here.
     pub(super) async fn finish(mut self) -> Result<DurableShards, NoQuorum> {
         let expected: Vec<u8> = self.remaining_shards().collect();
-        let suspects = self.suspects();
         let pending: FuturesUnordered<_> = self
             .uploads
             .iter_mut()
@@ -276,10 +273,7 @@ impl<'a> ShardUploads<'a> {
                 Some(async move { (shard, await_durable(stream, disk, root).await) })
             })
             .collect();
-        let limits = &self.shared.config.stragglers;
-        let clock = &self.shared.clock;
-        let durable = await_shards(pending, self.quorum, &suspects, limits, clock).await;
-        self.report_stragglers(&expected, &durable);
+        let durable = self.await_step(pending, &expected).await;
         let succeeded: Vec<u8> = durable.succeeded.iter().map(|(shard, ())| *shard).collect();
         let mut missing: Vec<u8> = self
             .uploads
@@ -304,6 +298,35 @@ impl<'a> ShardUploads<'a> {
         })
     }
 
+    /// Waits for one step of the `expected` shards, and reports the disks of stragglers.
+    async fn await_step<E, F>(
+        &self,
+        pending: FuturesUnordered<F>,
+        expected: &[u8],
+    ) -> ShardResults<(), E>
+    where
+        F: Future<Output = (u8, Result<(), E>)>,
+    {
+        let suspects = self.suspects(expected);
+        let limits = &self.shared.config.stragglers;
+        let clock = &self.shared.clock;
+        let may_go_on = |results: &ShardResults<(), E>| {
+            self.may_go_on_with(|upload| results.has_succeeded(upload.shard))
+        };
+        let results = await_shards(pending, self.quorum, &suspects, limits, clock, may_go_on).await;
+        self.report_stragglers(expected, &results);
+        results
+    }
+
+    /// Whether the selected uploads are a write quorum, or suffice to write the blob again without the other disks.
+    fn may_go_on_with(&self, is_selected: impl Fn(&ShardUpload) -> bool) -> bool {
+        let others = self.uploads.iter().filter(|upload| !is_selected(upload));
+        let others: Vec<DiskId> = others.map(|upload| upload.disk).collect();
+        let count = self.uploads.len() - others.len();
+        count >= self.write_quorum
+            || (count >= self.quorum && has_placement_without(self.shared, self.class, &others))
+    }
+
     /// Returns an error if the shards in `succeeded` are no write quorum. The next attempt must then avoid the other
     /// disks, even after a failure that the shard client does not hold against a disk.
     fn shortfall(&self, succeeded: &[u8]) -> Option<NoQuorum> {
@@ -326,14 +349,17 @@ impl<'a> ShardUploads<'a> {
         rest.map(|upload| upload.shard)
     }
 
-    /// Returns the remaining shards whose disks were late recently. Returns none if the write quorum needs all shards,
-    /// because a short delay does not justify writing the blob again.
-    fn suspects(&self) -> Vec<u8> {
-        if self.remaining_shards().count() <= self.write_quorum {
-            return Vec::new();
-        }
-        let rest = self.uploads.iter().filter(|upload| upload.stream.is_some());
-        rest.filter(|upload| self.shared.shards.is_suspect(upload.disk))
+    /// Returns those of the `expected` shards that are on suspect disks. A slow disk counts unless the write quorum
+    /// needs all shards, because a short delay does not justify writing the blob again.
+    fn suspects(&self, expected: &[u8]) -> Vec<u8> {
+        let shards = &self.shared.shards;
+        let has_spare = expected.len() > self.write_quorum;
+        let uploads = self.uploads.iter();
+        uploads
+            .filter(|upload| expected.contains(&upload.shard))
+            .filter(|upload| {
+                shards.is_suspect(upload.disk) || (has_spare && shards.is_slow(upload.disk))
+            })
             .map(|upload| upload.shard)
             .collect()
     }

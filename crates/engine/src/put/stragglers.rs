@@ -1,30 +1,35 @@
 //! Rules for how long a write waits for late shards (stragglers).
 //!
-//! A write normally waits for all shards, but it leaves out a failed or late shard as soon as the others form
-//! a write quorum. So a slow disk delays a write only briefly, and never compromises its durability.
+//! A write normally waits for all shards, but it leaves out failed and late shards if it can do without them: the
+//! others form a write quorum, or they suffice to write the blob again to other disks. So a slow disk delays a
+//! write only briefly, and never compromises its durability.
 //!
 //! A shard is late once it has taken three times as long as the median shard of the write, within these
 //! bounds:
 //!
 //! - normally at least `grace`, because every disk stalls now and then when it has much data to sync
-//! - between `min_grace` and `grace` if all missing shards are on *suspect* disks: disks that were late
-//!   recently
+//! - between `min_grace` and `grace` if all missing shards are on *suspect* disks: disks that are known to be
+//!   late, or whose node has another disk that has just become late
 
 use std::time::Duration;
 
+use cairn_cluster_client::shards::LATE_GRACE;
 use cairn_runtime::SharedClock;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+
+/// Interval at which a write that waits for late shards checks again whether it can do without them.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Limits on how long a write waits for late shards, measured from the start of each step (offer, send a
 /// stripe, sync).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StragglerLimits {
-    /// Minimum wait for a disk that was late recently.
+    /// Minimum wait for a suspect disk.
     pub min_grace: Duration,
-    /// Maximum wait for a disk that was late recently, and minimum wait for any other.
+    /// Maximum wait for a suspect disk, and minimum wait for any other.
     pub grace: Duration,
-    /// Maximum wait for a write quorum, after which the write fails.
+    /// Maximum wait for shards that the write cannot do without.
     pub quorum_timeout: Duration,
 }
 
@@ -32,7 +37,7 @@ impl Default for StragglerLimits {
     fn default() -> Self {
         Self {
             min_grace: Duration::from_millis(250),
-            grace: Duration::from_secs(2),
+            grace: LATE_GRACE,
             quorum_timeout: Duration::from_secs(30),
         }
     }
@@ -43,7 +48,7 @@ impl StragglerLimits {
     /// half of the `expected` shards have succeeded, because the median is not known until then.
     ///
     /// `waits` lists how long each successful shard took, in ascending order. `is_suspect` is true if the
-    /// disks of all unfinished shards were late recently.
+    /// disks of all unfinished shards are suspect.
     fn late_after(
         &self,
         waits: &[Duration],
@@ -81,8 +86,8 @@ impl<T, E> ShardResults<T, E> {
 
 /// Waits until all futures in `pending`, one per shard, have finished or the remaining ones are late.
 ///
-/// Until `quorum` shards have succeeded, the others count as late only after `quorum_timeout`. Returns at
-/// once when a quorum has become impossible. `suspects` lists the shards whose disks were late recently.
+/// Until `quorum` shards have succeeded and `may_go_on` accepts the results, the others count as late only after
+/// `quorum_timeout`. Returns at once when a quorum has become impossible. `suspects` lists the shards on suspect disks.
 /// Dropping this future drops `pending` and the results so far.
 pub(super) async fn await_shards<T, E, F>(
     mut pending: FuturesUnordered<F>,
@@ -90,6 +95,7 @@ pub(super) async fn await_shards<T, E, F>(
     suspects: &[u8],
     limits: &StragglerLimits,
     clock: &SharedClock,
+    may_go_on: impl Fn(&ShardResults<T, E>) -> bool,
 ) -> ShardResults<T, E>
 where
     F: Future<Output = (u8, Result<T, E>)>,
@@ -109,7 +115,9 @@ where
         failed: Vec::new(),
         has_stragglers: false,
     };
+    let mut recheck_at = Duration::ZERO;
     while let Some(until) = progress.wait_until() {
+        let until = until.max(recheck_at);
         let left = until.saturating_sub(elapsed());
         match tokio::time::timeout(left, pending.next()).await {
             Ok(Some((shard, Ok(value)))) => {
@@ -121,6 +129,9 @@ where
                 results.failed.push((shard, error));
             }
             Ok(None) => break,
+            Err(_) if until < limits.quorum_timeout && !may_go_on(&results) => {
+                recheck_at = until + RECHECK_INTERVAL;
+            }
             Err(_) => {
                 results.has_stragglers = true;
                 break;
@@ -133,7 +144,7 @@ where
 /// Progress of all shards through one step of a write. Times are passed in, so that tests need no clock.
 struct Progress {
     expected: usize,
-    /// Unfinished shards whose disks were late recently.
+    /// Unfinished shards on suspect disks.
     suspects: Vec<u8>,
     quorum: usize,
     limits: StragglerLimits,
@@ -300,7 +311,7 @@ mod tests {
                     }
                 })
                 .collect();
-            await_shards(pending, quorum, &[], &limits, &clock)
+            await_shards(pending, quorum, &[], &limits, &clock, |_| true)
         };
         assert!(results(2).await.has_stragglers);
         assert!(!results(3).await.has_stragglers);
@@ -323,7 +334,7 @@ mod tests {
             ..LIMITS
         };
         let clock = cairn_runtime::SystemClock::shared();
-        let mut results = await_shards(pending, 2, &[], &limits, &clock).await;
+        let mut results = await_shards(pending, 2, &[], &limits, &clock, |_| true).await;
         results.succeeded.sort_unstable();
         assert_eq!(results.succeeded, [(0, ()), (3, ())]);
         assert_eq!(results.failed, [(1, "no")]);

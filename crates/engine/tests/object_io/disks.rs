@@ -27,11 +27,16 @@ type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 /// Simulated fault of a disk.
 #[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fault of its own")]
 pub(crate) struct DiskFault {
     /// Refuses reads, writes and removals as unavailable.
     pub(crate) is_unavailable: bool,
     /// Never replies to a complete write.
     pub(crate) never_syncs: bool,
+    /// Replies to no call, like the disk of a frozen node.
+    pub(crate) is_frozen: bool,
+    /// Delay of the reply to a complete write.
+    pub(crate) sync_delay: Duration,
     /// Stops receiving a write after this many cells.
     pub(crate) stalls_after: Option<usize>,
     /// Fails a write after this many cells.
@@ -251,6 +256,9 @@ impl Disks {
         if fault.never_syncs {
             std::future::pending::<()>().await;
         }
+        if !fault.sync_delay.is_zero() {
+            tokio::time::sleep(fault.sync_delay).await;
+        }
         Ok(cells)
     }
 }
@@ -293,6 +301,9 @@ impl Storage for Disks {
         let disk = cairn_rpc::bytes::disk(&header.disk)?;
         let blob = cairn_rpc::bytes::blob(&header.blob)?;
         let fault = self.fault(disk)?;
+        if fault.is_frozen {
+            std::future::pending::<()>().await;
+        }
         if header.epoch < self.state().epoch_min {
             return Err(Status::failed_precondition("a newer epoch is known"));
         }
@@ -319,6 +330,9 @@ impl Storage for Disks {
         let disk = cairn_rpc::bytes::disk(&message.disk)?;
         let blob = cairn_rpc::bytes::blob(&message.blob)?;
         let fault = self.fault(disk)?;
+        if fault.is_frozen {
+            std::future::pending::<()>().await;
+        }
         // Even a sleep of zero length takes a tick of the timer.
         if !fault.read_delay.is_zero() {
             tokio::time::sleep(fault.read_delay).await;

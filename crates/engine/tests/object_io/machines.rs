@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use cairn_testkit::wait::soon;
+use cairn_types::id::DiskId;
 use cairn_types::namespace::data::extents;
 
-use super::cluster::{Cluster, Setup, disk, pattern};
+use super::cluster::{Cluster, Pieces, Setup, disk, pattern};
 use super::disks::DiskFault;
 
 /// Lengths of a narrow blob, of a wide blob with one stripe, and of a blob with many stripes.
@@ -55,6 +56,88 @@ async fn write_goes_around_a_dead_or_hanging_disk_and_survives_each_node() {
         })
     });
     futures::future::join_all(cases).await;
+}
+
+/// Returns the disks of the node that has the first disk.
+fn disks_of_first_node(cluster: &Cluster) -> Vec<DiskId> {
+    let layout = cluster.topology.current();
+    let node = layout.disk(disk(0)).unwrap().node;
+    let disks = layout.topology().disks.iter();
+    disks
+        .filter(|disk| disk.node == node)
+        .map(|disk| disk.id)
+        .collect()
+}
+
+#[tokio::test]
+async fn write_goes_on_without_a_node_that_hangs_or_dies_in_any_step() {
+    let faults: [fn(&mut DiskFault); 4] = [
+        |fault| fault.is_frozen = true,
+        |fault| fault.stalls_after = Some(0),
+        |fault| fault.never_syncs = true,
+        |fault| fault.fails_after = Some(2),
+    ];
+    let bodies = [
+        (20_000, true),
+        (200_000, false),
+        (3_000_000, true),
+        (600_000, false),
+    ];
+    let cases = faults.into_iter().flat_map(|add_fault| {
+        bodies.map(|(len, is_len_known)| async move {
+            let cluster = start(Setup::default()).await;
+            let mut fault = DiskFault::default();
+            add_fault(&mut fault);
+            for disk in disks_of_first_node(&cluster) {
+                cluster.disks.set_fault(disk, fault.clone());
+            }
+            let bytes = pattern(len);
+            let len = is_len_known.then_some(len as u64);
+            cluster.write("key", len, Pieces::of(&bytes)).await.unwrap();
+            assert_survives_each_node(&cluster, &bytes).await;
+        })
+    });
+    futures::future::join_all(cases).await;
+}
+
+#[tokio::test]
+async fn write_waits_for_a_late_node_that_it_cannot_do_without() {
+    let mut setup = Setup {
+        profile: "1+1",
+        node_count: 2,
+        ..Setup::default()
+    };
+    setup.config.stragglers.grace = setup.config.stragglers.min_grace;
+    let late = DiskFault {
+        sync_delay: 3 * setup.config.stragglers.grace,
+        ..DiskFault::default()
+    };
+    let cluster = Cluster::start(setup).await;
+    cluster.disks.set_fault(disk(0), late);
+    let bytes = pattern(200_000);
+    cluster.put("key", &bytes).await.unwrap();
+    assert_survives_each_node(&cluster, &bytes).await;
+    assert_eq!(cluster.counter("cairn_engine_abandoned_blobs_total"), 0);
+}
+
+#[tokio::test]
+async fn recovering_disks_are_written_to_only_if_the_others_are_too_few() {
+    let cluster = start(Setup::default()).await;
+    let recovering = disks_of_first_node(&cluster);
+    for disk in &recovering {
+        cluster.shards.report_late_write(*disk);
+    }
+    cluster.shards.recheck_unwritable().await;
+    assert!(
+        !recovering
+            .iter()
+            .any(|disk| cluster.shards.is_writable(*disk))
+    );
+
+    let all = || (0..6).map(disk);
+    all().for_each(|disk| cluster.shards.report_late_write(disk));
+    cluster.shards.recheck_unwritable().await;
+    assert!(all().all(|disk| cluster.shards.is_writable(disk)));
 }
 
 #[tokio::test]

@@ -296,9 +296,9 @@ async fn long_write_goes_around_disks_that_have_just_become_unavailable() {
     assert!(cluster.get("key").await.unwrap() == bytes);
 }
 
-/// Makes two disks fail during the second stripe of a write, when it can no longer be repeated.
-fn fail_two_disks_midway(cluster: &Cluster) {
-    for shard in [1, 3] {
+/// Makes more disks than parity replaces fail during the second stripe of a write, when it can no longer be repeated.
+fn fail_three_disks_midway(cluster: &Cluster) {
+    for shard in [1, 3, 5] {
         let failing = DiskFault {
             fails_after: Some(1),
             ..DiskFault::default()
@@ -310,7 +310,7 @@ fn fail_two_disks_midway(cluster: &Cluster) {
 #[tokio::test]
 async fn write_without_quorum_fails_and_leaves_no_object_or_shards() {
     let cluster = Cluster::start(Setup::default()).await;
-    fail_two_disks_midway(&cluster);
+    fail_three_disks_midway(&cluster);
     let error = cluster.put("key", &pattern(500_000)).await.unwrap_err();
     assert!(
         matches!(error, WriteError::Stage(StageError::Unavailable { .. })),
@@ -321,7 +321,7 @@ async fn write_without_quorum_fails_and_leaves_no_object_or_shards() {
     assert_eq!(error.outcome(), Outcome::Refused);
     assert!(!cluster.exists("key").await);
 
-    for shard in [1, 3] {
+    for shard in [1, 3, 5] {
         cluster.disks.set_fault(disk(shard), DiskFault::default());
     }
     soon("the shards are removed", async || {
@@ -409,7 +409,7 @@ async fn recheck_ends_the_fallback_only_if_the_disks_are_back() {
 #[tokio::test]
 async fn writes_without_a_placement_fail_together_when_the_metadata_is_unavailable() {
     let cluster = Cluster::start(Setup::default()).await;
-    fail_two_disks_midway(&cluster);
+    fail_three_disks_midway(&cluster);
     // After this failed write, the shard client has marked the disks as unavailable.
     assert!(cluster.put("key", &pattern(500_000)).await.is_err());
     cluster.metadata.set_unavailable(true);
