@@ -8,5 +8,6 @@ pub(crate) mod listings;
 pub(crate) mod locks;
 pub(crate) mod orphans;
 pub(crate) mod points;
+pub(crate) mod progress;
 pub(crate) mod refused;
 pub(crate) mod shards;

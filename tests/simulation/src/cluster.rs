@@ -1,6 +1,7 @@
 //! Nodes of the cluster. Each runs the code of `cairn meta`, `cairn storage` or `cairn gateway`.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use tokio::sync::oneshot;
 
 use crate::plan::{Plan, pick};
 use crate::world::disk::{self, Drive};
+use crate::world::network::Link;
 use crate::world::{self, Machine, clock, databases};
 use crate::{coverage, report};
 
@@ -129,6 +131,14 @@ impl Cluster {
             .copied()
             .filter(|node| !node.is_removed.get())
             .collect()
+    }
+
+    /// Returns the links between all nodes.
+    pub(crate) fn links(&self) -> BTreeSet<Link> {
+        let nodes = self.nodes();
+        let numbers = || nodes.iter().map(|node| node.machine.number);
+        let links = numbers().flat_map(|from| numbers().map(move |to| (from, to)));
+        links.filter(|(from, to)| from != to).collect()
     }
 
     pub(crate) fn with_role(&self, role: Role) -> Vec<&'static Node> {

@@ -32,6 +32,7 @@ const LINES: &[&str] = &[
     "-> ConditionFailed",
     "-> Refused",
     "during a sync",
+    "the status names the ill part",
 ];
 
 /// Parts of the names and labels of counters, and of gauges as a process left them.

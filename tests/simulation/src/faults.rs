@@ -10,6 +10,7 @@ use cairn_config::Role;
 use futures::future::try_join_all;
 
 use crate::cluster::{Cluster, Node};
+use crate::illness::Illness;
 use crate::plan::{moments, one_in, pick};
 use crate::world::disk::{Condition, Drive};
 use crate::world::network::{self, Effect, Link};
@@ -44,6 +45,7 @@ pub(crate) enum Fault {
     /// Syncs have no effect, and then the power fails.
     LyingDisk,
     FlippedBits,
+    Ill(Illness),
 }
 
 /// Faults among which every seed chooses.
@@ -176,6 +178,7 @@ impl Fault {
                 tracing::info!("fault: {self:?} {}", drive.dir.display());
                 (0..pick(&[1, 10])).try_for_each(|_| drive.flip_bits())?;
             }
+            Self::Ill(illness) => self.sicken(cluster, illness).await,
         }
         Ok(())
     }
@@ -208,6 +211,12 @@ impl Fault {
         *field(&mut drive.condition.lock()) = faulty;
         self.last(drive.dir.display()).await;
         *field(&mut drive.condition.lock()) = T::default();
+    }
+
+    async fn sicken(self, cluster: &Cluster, illness: Illness) {
+        let node = cluster.any(pick(illness.roles()));
+        let end = self.last(&node.name);
+        illness.during(cluster, &[node], end).await;
     }
 
     async fn disturb(self, links: BTreeSet<Link>, effect: Effect) {
@@ -271,20 +280,8 @@ fn any_disk(cluster: &Cluster) -> Option<(&'static Node, Arc<Drive>)> {
     Some((node, fastrand::choice(node.drives.borrow().clone())?))
 }
 
-fn all_links(cluster: &Cluster) -> BTreeSet<Link> {
-    let numbers: Vec<u8> = cluster
-        .nodes()
-        .iter()
-        .map(|node| node.machine.number)
-        .collect();
-    let links = numbers
-        .iter()
-        .flat_map(|from| numbers.iter().map(|to| (*from, *to)));
-    links.filter(|(from, to)| from != to).collect()
-}
-
 fn links_of(cluster: &Cluster, node: &Node) -> BTreeSet<Link> {
-    let mut links = all_links(cluster);
+    let mut links = cluster.links();
     links.retain(|(from, to)| [from, to].contains(&&node.machine.number));
     links
 }
@@ -326,7 +323,7 @@ fn some_links(cluster: &Cluster) -> BTreeSet<Link> {
         }
     }
     let crosses = |from: &u8, to: &u8| left.contains(from) && right.contains(to);
-    let mut links = all_links(cluster);
+    let mut links = cluster.links();
     match fastrand::u8(..4) {
         0 => links.retain(|_| one_in(4)),
         1 => links.retain(|(from, to)| crosses(from, to)),

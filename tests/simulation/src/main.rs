@@ -10,6 +10,7 @@ mod coverage;
 mod faults;
 mod flood;
 mod history;
+mod illness;
 mod inspector;
 mod operator;
 mod plan;

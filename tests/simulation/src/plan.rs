@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use cairn_config::Role;
+
 use crate::faults::{FAULTS, Fault};
+use crate::illness::{self, Illness};
 use crate::operator::Change;
 use crate::{backups, flood};
 
@@ -28,6 +31,8 @@ pub(crate) struct Plan {
     pub(crate) keys: usize,
     /// Whether one upload has several parts, which takes over 5 MiB.
     pub(crate) has_large_upload: bool,
+    /// Illness that one machine has before the storm, without any other fault.
+    pub(crate) illness: Option<Illness>,
     /// Time for which clients and faults are active.
     pub(crate) storm: Duration,
     /// Whether the clients pause during the storm; see `lull`.
@@ -71,7 +76,19 @@ impl Plan {
         if seed % 4 == 2 {
             plan.move_to_three_machines();
         }
+        plan.add_illnesses(seed);
         plan
+    }
+
+    /// Draws from a generator of its own, so that the seeds that once failed keep the rest of their plans.
+    fn add_illnesses(&mut self, seed: u64) {
+        let mut generator = fastrand::Rng::with_seed(seed.rotate_left(32));
+        if generator.u8(..3) == 0 {
+            self.illness = generator.choice(illness::bearable(self));
+        }
+        let overlapping = illness::OVERLAPPING.into_iter().map(Fault::Ill);
+        self.faults
+            .extend(overlapping.filter(|_| generator.u8(..5) == 0));
     }
 
     /// Draws a plan with at least one storage node for each shard.
@@ -133,6 +150,7 @@ impl Plan {
             has_faulty_start: one_in(6),
             keys: pick(&[1, 2, 8]),
             has_large_upload: one_in(20),
+            illness: None,
             storm: Duration::from_secs(pick(&[8, 12, 20])),
             has_lull,
             faults,
@@ -169,6 +187,19 @@ impl Plan {
         } else {
             Duration::ZERO..Duration::ZERO
         }
+    }
+
+    /// Whether the cluster can serve reads and writes without one node of the role.
+    pub(crate) fn can_spare(&self, role: Role) -> bool {
+        match role {
+            Role::Meta => self.meta_nodes >= 3,
+            Role::Storage => self.storage_nodes >= 3,
+            Role::Gateway => false,
+        }
+    }
+
+    pub(crate) fn has_slow_elections(&self) -> bool {
+        self.settings.get("META_ELECTION_TIMEOUT_MS") != Some(&"600")
     }
 
     pub(crate) fn has_backups(&self) -> bool {

@@ -1,4 +1,4 @@
-//! Course of one run: a healthy start, a storm of requests and faults, a calm, and the checks.
+//! Course of one run: a healthy start, perhaps one illness, a storm of requests and faults, a calm, and the checks.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::point_reader::{self, PointContents};
 use crate::timeline::Timeline;
 use crate::workload::Workload;
 use crate::world::{self, clock, databases, threads};
-use crate::{checks, faults, flood, operator};
+use crate::{checks, faults, flood, illness, operator};
 
 pub(crate) async fn run(plan: Plan) -> Result<()> {
     tracing::info!("{plan:?}");
@@ -37,6 +37,7 @@ async fn take_course(cluster: &'static Cluster, backups: &Backups) -> Result<()>
     let workload = Workload::prepare(cluster).await.context("start")?;
     let is_healthy = async || checks::health::check(cluster, &operator::status(cluster).await?);
     eventually(is_healthy).await.context("start")?;
+    Box::pin(illness::run_alone(cluster, &workload)).await?;
     if cluster.plan.pauses_repair {
         operator::command(cluster, "repair", json!({"is_paused": true}))
             .await

@@ -171,6 +171,28 @@ impl Workload {
         .await
     }
 
+    /// Writes a new object, and at the same time reads one that was acknowledged. No other request changes them.
+    pub(crate) async fn write_and_read(&self) -> Result<[Operation; 2]> {
+        let kept = {
+            let history = self.history.borrow();
+            let written = history.iter().filter(|one| one.outcome == Outcome::Written);
+            let requests: Vec<_> = written.map(|one| &one.request).collect();
+            pick(&requests).clone()
+        };
+        let get = Action::Get {
+            version: None,
+            range: None,
+        };
+        let len = self.draw_len();
+        let put = Action::Put { len, lock: None };
+        let write = Request::new(pick(&Bucket::ALL), &format!("kept-{len}"), put);
+        let operations = tokio::try_join!(
+            self.perform(write, Duration::MAX),
+            self.perform(Request::new(kept.bucket, &kept.key, get), Duration::MAX)
+        )?;
+        Ok(operations.into())
+    }
+
     /// Lists and reads everything. In a healthy cluster, each request must succeed at once.
     pub(crate) async fn read_everything(&self, bucket: Bucket) -> Result<()> {
         let succeed = async |key: &str, action| {

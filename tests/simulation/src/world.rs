@@ -49,6 +49,8 @@ pub(crate) struct Machine {
     pub(crate) clock_offset_ms: Cell<i64>,
     /// Longest time of a write to the Raft log.
     pub(crate) log_delay_ms: Cell<u64>,
+    /// Whether writes to the Raft log wait until this is cleared.
+    pub(crate) is_log_hung: Cell<bool>,
     /// Longest wait of a read from a storage disk.
     pub(crate) read_delay_ms: Cell<u64>,
     /// Free space for the metadata.
@@ -169,6 +171,7 @@ pub(crate) fn run(tick: Duration, main: impl Future<Output = ()> + 'static) -> !
         clock_speed: Cell::new(1000),
         clock_offset_ms: Cell::new(0),
         log_delay_ms: Cell::new(2),
+        is_log_hung: Cell::new(false),
         read_delay_ms: Cell::new(0),
         available_bytes: Cell::new(CAPACITY_BYTES),
         host,

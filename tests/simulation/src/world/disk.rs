@@ -41,6 +41,14 @@ pub(crate) struct Condition {
     pub(crate) lies: bool,
     /// Whether a writer is waiting for a sync.
     pub(crate) is_syncing: bool,
+    pub(crate) hang: Option<Hang>,
+}
+
+/// Calls that do not return. Those during which a node holds a lock are spared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Hang {
+    Writes,
+    AllCalls,
 }
 
 #[derive(Debug)]
@@ -146,6 +154,11 @@ impl Drive {
         }
     }
 
+    /// Waits while the disk has at least this hang. Only for calls during which the storage node holds no lock.
+    fn wait_out(&self, hang: Hang) {
+        super::threads::hang_while(|| self.condition.lock().hang >= Some(hang));
+    }
+
     fn check_space(&self) -> io::Result<()> {
         if self.condition.lock().is_full {
             return Err(io::ErrorKind::StorageFull.into());
@@ -183,10 +196,12 @@ impl Disk for MountedDrive {
     }
 
     fn read(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        self.drive.wait_out(Hang::AllCalls);
         self.segments.read(segment, offset, len)
     }
 
     fn read_medium(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        self.drive.wait_out(Hang::AllCalls);
         self.segments.read_medium(segment, offset, len)
     }
 
@@ -207,6 +222,7 @@ impl Disk for MountedDrive {
     }
 
     fn read_file(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
+        self.drive.wait_out(Hang::AllCalls);
         self.drive.with_files(|files| files.read_file(name))
     }
 
@@ -227,6 +243,7 @@ impl Disk for MountedDrive {
     }
 
     fn probe_sync(&self) -> io::Result<()> {
+        self.drive.wait_out(Hang::Writes);
         self.drive.take_time(0);
         Ok(())
     }
@@ -238,12 +255,14 @@ impl Disk for MountedDrive {
 
 impl SegmentFile for OpenSegment {
     fn write(&self, offset: u64, parts: &[&[u8]]) -> io::Result<()> {
+        self.0.wait_out(Hang::Writes);
         self.0.check_space()?;
         self.1.write(offset, parts)
     }
 
     fn sync(&self) -> io::Result<()> {
         self.0.condition.lock().is_syncing = true;
+        self.0.wait_out(Hang::Writes);
         self.0.take_time(self.0.sync_ms);
         let mut condition = self.0.condition.lock();
         condition.is_syncing = false;

@@ -21,6 +21,9 @@ const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
 /// Shortest time after which Linux sends a packet again.
 const RETRANSMISSION_MS: u64 = 200;
 
+/// Servers listen below this port, and connections start above it.
+const CLIENT_PORT_MIN: u16 = 32_768;
+
 thread_local! {
     static DISTURBANCES: RefCell<Vec<Weak<Disturbance>>> = const { RefCell::new(Vec::new()) };
 }
@@ -31,6 +34,8 @@ pub(crate) type Link = (u8, u8);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Effect {
     Block,
+    /// Blocks the connections that the sending machine opens or has opened, as a firewall does by their port.
+    BlockCalls,
     DelayUpToMs(u64),
     LoseOneIn(u32),
 }
@@ -99,9 +104,11 @@ impl Network {
                 .filter(move |one| one.links.contains(&link))
                 .map(|one| one.effect)
         };
-        let is_open = |link: Link| {
-            super::machine(link.1).has_power.get()
-                && effects(link).all(|effect| effect != Effect::Block)
+        let is_open = |link: Link, port: u16| {
+            let blocks = |effect| {
+                effect == Effect::Block || (effect == Effect::BlockCalls && port < CLIENT_PORT_MIN)
+            };
+            super::machine(link.1).has_power.get() && !effects(link).any(blocks)
         };
         self.stack.egress_all(&mut self.sent);
         for packet in self.sent.drain(..) {
@@ -115,7 +122,10 @@ impl Network {
             let flow = (link, segment.src_port, segment.dst_port);
             trace::add_to_hash((now, flow));
             let delay = Duration::from_millis(effects(link).map(draw_delay_ms).sum());
-            if delay.is_zero() && is_open(link) && !self.delayed.contains_key(&flow) {
+            if delay.is_zero()
+                && is_open(link, segment.dst_port)
+                && !self.delayed.contains_key(&flow)
+            {
                 self.stack.deliver(packet);
             } else {
                 self.delayed
@@ -124,8 +134,8 @@ impl Network {
                     .push_back((now + delay, packet));
             }
         }
-        self.delayed.retain(|(link, ..), queue| {
-            if is_open(*link) {
+        self.delayed.retain(|(link, _, port), queue| {
+            if is_open(*link, *port) {
                 while let Some((_, packet)) = queue.pop_front_if(|(due, _)| *due <= now) {
                     self.stack.deliver(packet);
                 }
@@ -141,6 +151,6 @@ fn draw_delay_ms(effect: Effect) -> u64 {
     match effect {
         Effect::DelayUpToMs(longest) => fastrand::u64(..=longest),
         Effect::LoseOneIn(count) if one_in(count) => RETRANSMISSION_MS << fastrand::u8(..3),
-        Effect::LoseOneIn(_) | Effect::Block => 0,
+        Effect::LoseOneIn(_) | Effect::Block | Effect::BlockCalls => 0,
     }
 }

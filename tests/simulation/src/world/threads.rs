@@ -19,6 +19,9 @@ const STACK_WORDS: usize = 1 << 18;
 const LOG_WRITER: &str = "meta-log";
 const DISK_READER: &str = "disk-read";
 
+/// Interval at which a thread checks whether its disk still hangs.
+const HANG_INTERVAL: Duration = Duration::from_millis(100);
+
 thread_local! {
     static NAMES: RefCell<BTreeSet<String>> = const { RefCell::new(BTreeSet::new()) };
     static RESUMED: RefCell<Option<Thread>> = const { RefCell::new(None) };
@@ -29,6 +32,7 @@ struct Thread {
     waker: Waker,
     /// Returns the longest time of a call to the thread's disk. It passes before the call, during which locks are held.
     disk_delay_ms: fn() -> u64,
+    is_log_writer: bool,
 }
 
 #[expect(
@@ -42,7 +46,8 @@ pub(super) fn spawn(name: &str, work: Box<dyn FnOnce() + Send>) {
         DISK_READER => || super::running().read_delay_ms.get(),
         _ => || 0,
     };
-    if name == LOG_WRITER {
+    let is_log_writer = name == LOG_WRITER;
+    if is_log_writer {
         // The node has just opened its database, and is about to estimate the size of its logs from the files.
         super::databases::settle().expect("the threads of this process can be listed");
     }
@@ -51,6 +56,7 @@ pub(super) fn spawn(name: &str, work: Box<dyn FnOnce() + Send>) {
         RESUMED.set(Some(Thread {
             waker: cx.waker().clone(),
             disk_delay_ms,
+            is_log_writer,
         }));
         coroutine.resume();
         RESUMED.set(None);
@@ -77,14 +83,29 @@ pub(crate) fn check_names() -> Result<()> {
 
 /// Suspends the calling thread. It may wake late, so that threads overtake each other.
 pub(super) fn wait(poll: &mut dyn FnMut(&mut Context<'_>) -> Poll<()>, timeout: Option<Duration>) {
-    let thread = RESUMED
-        .with_borrow(Clone::clone)
-        .expect("a task must not block");
+    let thread = current();
+    // This is how the writer marks the start of a write, which RocksDB then does in one step.
+    if thread.is_log_writer && timeout == Some(Duration::ZERO) {
+        return hang_while(|| super::running().is_log_hung.get());
+    }
     thread.suspend(poll, timeout);
     let late_ms = fastrand::u64(..=(thread.disk_delay_ms)()) + u64::from(one_in(16));
     if late_ms > 0 {
         thread.suspend(&mut |_| Poll::Pending, Some(Duration::from_millis(late_ms)));
     }
+}
+
+/// Suspends the calling thread for as long as a condition holds. The thread must hold no lock.
+pub(super) fn hang_while(is_hung: impl Fn() -> bool) {
+    while is_hung() {
+        current().suspend(&mut |_| Poll::Pending, Some(HANG_INTERVAL));
+    }
+}
+
+fn current() -> Thread {
+    RESUMED
+        .with_borrow(Clone::clone)
+        .expect("a task must not block")
 }
 
 impl Thread {
