@@ -50,7 +50,9 @@ pub use changes::Changes;
 use changes::LogWatches;
 pub use error::{MutateError, QueryError};
 pub(crate) use leases::RegisteredLease;
-pub use nodes::{MetaBackup, MetaDisk, MetaNodeStatus, MetaScrubStatus, NodeError, ReplicaStatus};
+pub use nodes::{
+    MetaBackup, MetaDisk, MetaIllness, MetaNodeStatus, MetaScrubStatus, NodeError, ReplicaStatus,
+};
 pub use repeated::RepeatedQueries;
 use repeated::Round;
 use votes::VoteReader;

@@ -20,10 +20,11 @@ mod table_files;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, MutexGuard};
+use std::sync::{Arc, MutexGuard, OnceLock};
 
 use bytes::Bytes;
 use cairn_runtime::Mutex;
+use cairn_runtime::illness::{Operation, Operations};
 use cairn_runtime::io_fault::IoFault;
 use rocksdb::{
     BoundColumnFamily, ColumnFamilyDescriptor, DBRecoveryMode, DBWithThreadMode, Env,
@@ -163,6 +164,8 @@ pub(crate) struct Database {
     is_damaged: AtomicBool,
     /// Number of deleted rows in the tables that listings read.
     deletions: AtomicU64,
+    /// Unset unless the database belongs to a running node.
+    operations: OnceLock<Operations>,
 }
 
 impl Database {
@@ -214,6 +217,7 @@ impl Database {
             names: Mutex::new(names),
             is_damaged: AtomicBool::new(is_damaged),
             deletions: AtomicU64::new(0),
+            operations: OnceLock::new(),
         };
         let last_group = last_group.filter(|_| mode != OpenMode::Preview);
         let tidied = last_group.map_or(Ok(()), |last_group| {
@@ -288,6 +292,17 @@ impl Database {
 
     pub(crate) fn space(&self) -> &Arc<Space> {
         &self.space
+    }
+
+    /// Lets `begin_operation` count in `operations`.
+    pub(crate) fn count_operations_in(&self, operations: &Operations) {
+        self.operations.get_or_init(|| operations.clone());
+    }
+
+    /// Records the start of an operation by which the disk is judged. Its work must be small: a leader runs queries
+    /// that its peers do not, so a long scan would make it seem ill.
+    pub(crate) fn begin_operation(&self) -> Option<Operation> {
+        self.operations.get().map(Operations::begin)
     }
 
     pub(crate) fn rocks(&self) -> &Rocks {
@@ -387,6 +402,7 @@ impl Database {
 
     /// Writes a batch to the write-ahead log and the write buffers, without a sync.
     pub(crate) fn write(&self, batch: WriteBatch) -> Result<(), AccessError> {
+        let _operation = self.begin_operation();
         Ok(self.rocks.write_opt(batch, &WriteOptions::default())?)
     }
 

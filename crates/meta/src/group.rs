@@ -1,5 +1,6 @@
 //! A Raft group that runs on this node.
 
+mod abstention;
 mod dormancy;
 mod idle;
 mod members;
@@ -11,7 +12,7 @@ mod rounds;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use cairn_runtime::SharedClock;
@@ -25,10 +26,12 @@ use openraft::error::{ClientWriteError, ForwardToLeader, LinearizableReadError, 
 use openraft::{BasicNode, Instant, LogIdOptionExt, ReadPolicy, ServerState};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
+use self::abstention::Abstention;
 use self::dormancy::Dormancy;
 use self::quorum_loss::QuorumLoss;
 use self::reads::ReadRounds;
 use crate::consensus::{Answer, Entry, GroupRaft, Proposal, RaftInstant, TypeConfig, Vote};
+use crate::health::{Health, WellPeers};
 use crate::log::{GroupLog, LogSizes};
 use crate::service::GroupStatus;
 use crate::state::{self, IncomingSnapshot, Tables};
@@ -58,6 +61,10 @@ pub(crate) struct Group {
     /// 0 can mean that no message has arrived.
     last_leader_message: AtomicU64,
     quorum_loss: QuorumLoss,
+    health: Arc<Health>,
+    abstention: cairn_runtime::Mutex<Abstention>,
+    /// Last decision of `abstention`, which the group's connections share.
+    abstains: Arc<AtomicBool>,
     reads: ReadRounds,
     started: RaftInstant,
     /// Locked after the metrics of `raft`.
@@ -78,6 +85,9 @@ pub(crate) struct GroupParts {
     pub(crate) clock: SharedClock,
     /// Longest time without a leader after which a node stands for election.
     pub(crate) election_max: Duration,
+    pub(crate) health: Arc<Health>,
+    /// See `GroupAppends::abstains`.
+    pub(crate) abstains: Arc<AtomicBool>,
 }
 
 /// Failure of a proposal.
@@ -133,6 +143,9 @@ impl Group {
             election_max: parts.election_max,
             last_leader_message: AtomicU64::new(0),
             quorum_loss: QuorumLoss::default(),
+            health: parts.health,
+            abstention: cairn_runtime::Mutex::new(Abstention::new(parts.id, parts.election_max)),
+            abstains: parts.abstains,
             reads: ReadRounds::new(),
             started: RaftInstant::now(),
             dormancy: cairn_runtime::Mutex::new(Dormancy::new(parts.election_max)),
@@ -176,13 +189,36 @@ impl Group {
     /// Returns the last known leader, which may have become unavailable since.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         let leader = self.raft.metrics().borrow_watched().current_leader;
+        let leader = leader.filter(|leader| leader != self.raft.node_id() || !self.abstains());
         leader.map(NodeId::new)
     }
 
     /// Whether this node believes that it leads. Another node may have replaced it already: only a successful
     /// `propose` or `confirm_leadership` proves that it leads. Cheap.
     pub(crate) fn is_leader(&self) -> bool {
-        self.raft.is_leader()
+        self.raft.is_leader() && !self.abstains()
+    }
+
+    /// Whether this node is ill, and leaves the group to the other voters. openraft may still take it for the leader.
+    fn abstains(&self) -> bool {
+        self.abstains.load(Ordering::Relaxed)
+    }
+
+    /// Decides whether this node abstains. `successors` is `None` while it is well. `check_dormancy` must follow,
+    /// because it stops and resumes the elections.
+    pub(crate) fn check_abstention(&self, successors: Option<&WellPeers>) {
+        let abstains = if let Some(well) = successors {
+            let voter_sets = self.voter_sets();
+            let now = self.clock.monotonic();
+            self.abstention.lock().decide(well, &voter_sets, now)
+        } else {
+            self.abstention.lock().reset();
+            false
+        };
+        self.abstains.store(abstains, Ordering::Relaxed);
+        if abstains && self.raft.is_leader() {
+            self.wake();
+        }
     }
 
     /// Returns the set of voters, or several sets while the voters change.
@@ -296,6 +332,9 @@ impl Group {
     /// Lets a majority confirm that this node leads, and waits until it has applied all committed entries.
     /// Returns the confirmed term.
     pub(crate) async fn confirm_leadership(&self) -> Result<u64, ReadError> {
+        if self.abstains() {
+            return Err(ReadError::NotLeader(self.leader()));
+        }
         if self.quorum_loss.is_paused() {
             return Err(ReadError::NoQuorum);
         }
@@ -321,8 +360,8 @@ impl Group {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let membership = metrics.membership_config.membership();
         let state = match metrics.state {
-            ServerState::Leader => ReplicaState::Leader,
-            ServerState::Follower => ReplicaState::Follower,
+            ServerState::Leader if !self.abstains() => ReplicaState::Leader,
+            ServerState::Leader | ServerState::Follower => ReplicaState::Follower,
             ServerState::Candidate => ReplicaState::Candidate,
             ServerState::Learner => ReplicaState::Learner,
             ServerState::Shutdown => ReplicaState::Stopped,
@@ -330,7 +369,7 @@ impl Group {
         Ok(GroupStatus {
             group: u32::from(self.id.get()),
             state: state.to_string(),
-            leader: metrics.current_leader.unwrap_or(0),
+            leader: self.leader().map_or(0, NodeId::get),
             term: metrics.current_term,
             last_log_index: metrics.last_log_index.unwrap_or(0),
             applied_index: applied.index().unwrap_or(0),

@@ -298,10 +298,13 @@ impl Keeper {
         }
         let me = self.node.id();
         let is_available = |voter: &NodeId| {
-            // A node with a wrong clock is not eligible, because it would immediately give up the leadership
-            // again.
-            *voter == me
-                || (root.responded_recently(*voter) && !self.node.skew().differs_from(*voter))
+            // A node that is ill or has a wrong clock would give up the leadership again at once.
+            if *voter == me {
+                return !self.node.health().is_ill();
+            }
+            root.responded_recently(*voter)
+                && !self.node.health().is_peer_ill(voter.get())
+                && !self.node.skew().differs_from(*voter)
         };
         let all = voters.get(&GroupId::ROOT)?.keys().copied();
         let may_lead = |group: GroupId, node: NodeId| {

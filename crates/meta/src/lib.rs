@@ -16,6 +16,7 @@
 //! - The effects of an entry are written together with its log position (`state::tables`).
 //! - A leader that restarts must be elected again (`consensus`).
 //! - A node with a fatal failure stops (`failure`).
+//! - An ill node leads no group that the others can take over (`health`, `group::abstention`).
 //! - New data leaves room for deletions, elections and a restart (`space`).
 //! - Damaged files are moved aside, never removed (`recovery`, `damage`, `salvage`).
 //! - Damage is found even if no request reads it (`scrub`).
@@ -68,6 +69,7 @@
 //! - `growth` adds data groups to a running cluster.
 //! - `upgrade` activates a newer apply version once every process supports it.
 //! - `leases` tracks the gateways' leases on identities, so that a change can wait for all of them.
+//! - `health` judges whether this node's disk hangs, or its calls work in one direction only.
 //! - `skew` compares this node's clock with those of its peers.
 //! - `monitor` logs when peers fail or return, and when groups lose or regain their leaders.
 //! - `housekeeping` periodically checks clocks, expires records and purges logs.
@@ -88,6 +90,7 @@ mod failure;
 mod frontier;
 mod group;
 mod growth;
+mod health;
 mod hold;
 mod housekeeping;
 mod identify;

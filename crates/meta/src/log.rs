@@ -180,6 +180,8 @@ impl GroupLog {
         remaining: &mut usize,
         entries: &mut Vec<Entry>,
     ) -> io::Result<()> {
+        // Only a read with a limit is small enough for the disk to be judged by it.
+        let _operation = (*remaining <= READ_LEN).then(|| self.database.begin_operation());
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(entry_key(self.group, end));
         // The backup reads the whole log once, which must not displace the tables from the cache.

@@ -413,6 +413,11 @@ impl Meta {
         are_led && self.node.cluster().is_some() && self.node.failure().get().is_none()
     }
 
+    /// Whether the node's disk hangs or its calls work in one direction only, or did so lately. Does not block.
+    pub fn is_ill(&self) -> bool {
+        self.node.health().is_ill()
+    }
+
     /// Returns the status of each group. Blocks for a few reads.
     ///
     /// # Errors

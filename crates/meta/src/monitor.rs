@@ -91,10 +91,10 @@ async fn check_peers(node: &Node, peers: &[MetaNode], failed: &mut BTreeMap<Node
 
 /// Whether a peer responds. It is called only if no recent response to a heartbeat shows that.
 async fn is_reachable(node: &Node, peer: NodeId) -> bool {
-    let has_responded = node
-        .groups()
-        .iter()
-        .any(|group| group.responded_recently(peer));
+    let groups = node.groups();
+    let has_responded = node.health().is_reachable(peer.get())
+        || groups.iter().any(|group| group.responded_recently(peer));
+    drop(groups);
     has_responded || node.peers().identify(GroupId::ROOT, peer).await.is_some()
 }
 

@@ -19,6 +19,7 @@ use openraft::async_runtime::WatchReceiver;
 use crate::backup::Backup;
 use crate::failure::FailureCell;
 use crate::group::{Group, ProposeError};
+use crate::health::Health;
 use crate::hold::ProposalHold;
 use crate::label::{ClusterIdentity, Label};
 use crate::leases::IdentityLeases;
@@ -313,6 +314,10 @@ impl Node {
 
     pub(crate) fn peers(&self) -> &Peers {
         &self.parts.peers
+    }
+
+    pub(crate) fn health(&self) -> &Arc<Health> {
+        self.parts.peers.health()
     }
 
     /// Returns the running groups.

@@ -12,6 +12,7 @@ use crate::config::MetaConfig;
 use crate::damage;
 use crate::database::{AccessError, Database, DatabaseError};
 use crate::failure::FailureCell;
+use crate::health::Health;
 use crate::label::{self, Label, LabelError};
 use crate::log::{Writer, WriterCounters};
 use crate::node::{Node, NodeParts};
@@ -213,6 +214,9 @@ pub(crate) async fn open(
     let skew = Arc::new(ClockSkew::new(Arc::clone(&clock)));
     let shared = config.frontiers.clone().unwrap_or_default();
     let database = Arc::clone(&recovered.storage.database);
+    let has_network = config.frontiers.is_none();
+    let health = Health::new(Arc::clone(&clock), config.election_max, has_network);
+    database.count_operations_in(health.disk());
     let starter = GroupStarter::new(StarterParts {
         storage: recovered.storage,
         raft_config: Arc::new(raft_config),
@@ -235,6 +239,7 @@ pub(crate) async fn open(
         peers: Peers::new(
             config.dial,
             Arc::clone(&skew),
+            Arc::new(health),
             shared.assumed_voters,
             long_reads,
         ),

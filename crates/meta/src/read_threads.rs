@@ -22,6 +22,8 @@ const EXCESS_MAX_US: u64 = 100_000;
 pub(crate) struct ReadThreads {
     listings: Arc<Semaphore>,
     look_ups: Arc<Semaphore>,
+    /// One permit for each async thread that a point read may block. If the disk hangs, one thread remains.
+    async_threads: Semaphore,
     excess: Arc<ExcessTime>,
 }
 
@@ -35,6 +37,7 @@ impl ReadThreads {
         Self {
             listings: Arc::new(Semaphore::new(listings)),
             look_ups: Arc::new(Semaphore::new(look_ups)),
+            async_threads: Semaphore::new(cores.saturating_sub(1).max(1)),
             excess: Arc::default(),
         }
     }
@@ -61,12 +64,13 @@ impl ReadThreads {
         &self,
         read: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        if self.excess.is_high() {
-            let excess = Arc::clone(&self.excess);
-            self.look_up(move || excess.measure(read)).await
-        } else {
-            self.excess.measure(read)
+        if !self.excess.is_high()
+            && let Ok(_thread) = self.async_threads.try_acquire()
+        {
+            return self.excess.measure(read);
         }
+        let excess = Arc::clone(&self.excess);
+        self.look_up(move || excess.measure(read)).await
     }
 }
 

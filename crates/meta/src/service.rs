@@ -39,8 +39,12 @@ pub use cairn_rpc::proto::meta::GroupStatus;
 pub(crate) use cairn_rpc::proto::meta::{BackupStatus, ScrubStatus};
 /// Protobuf messages with the status of this node's disk.
 pub(crate) use cairn_rpc::proto::meta::{DiskStatus, RowSpace};
+/// Protobuf messages about ill nodes.
+pub(crate) use cairn_rpc::proto::meta::{IllNode, Illness};
 /// Protobuf messages with a leader's term and voters.
 pub(crate) use cairn_rpc::proto::meta::{Leadership, VoterSet};
+/// Protobuf message with a node's report to a peer.
+pub(crate) use cairn_rpc::proto::raft::NodeHealth;
 /// Protobuf messages in the files of a backup.
 pub(crate) use cairn_rpc::proto::raft::{
     BackupEntries, BackupRows, BackupSegment, BackupSnapshot, BackupTables,

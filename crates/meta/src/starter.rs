@@ -178,6 +178,7 @@ impl GroupStarter {
         let appends = Arc::new(GroupAppends {
             pacing: Pacing::of(&tables),
             window_len,
+            abstains: Arc::default(),
             log: OnceLock::new(),
             pipelined: parts
                 .metrics
@@ -213,6 +214,8 @@ impl GroupStarter {
             log,
             clock: Arc::clone(&parts.clock),
             election_max: parts.election_max,
+            health: Arc::clone(peers.health()),
+            abstains: Arc::clone(&appends.abstains),
         });
         group
             .elect_if_alone()
@@ -231,6 +234,7 @@ impl GroupStarter {
             interval: self.parts.heartbeat,
             runtime: self.runtime().clone(),
             dormant_groups: metrics.gauge("cairn_raft_dormant_groups", &[("node", &label)]),
+            is_ill: metrics.gauge("cairn_meta_ill", &[("node", &label)]),
         };
         self.runtime().spawn(heartbeats.run());
     }

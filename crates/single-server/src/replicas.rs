@@ -180,6 +180,12 @@ impl Replicas {
         replica.map(|replica| replica.node)
     }
 
+    /// Whether a replica runs in a directory, and its disk hangs or did so lately.
+    pub(crate) fn is_ill(&self, dir: &Path) -> bool {
+        let mut replicas = self.running.iter();
+        replicas.any(|replica| replica.dir == dir && replica.meta.is_ill())
+    }
+
     /// Opens the replica in a directory while the others run, or creates one there. Call this after `keep_backup`.
     pub(crate) async fn open(&mut self, dir: &Path, directories: &Directories) -> Result<()> {
         let replica = self.opener.open(new_node(), dir, directories).await?;

@@ -165,6 +165,12 @@ kinds! {
         cure: "Start it, or remove it.",
         page: DISKS,
     }
+    MetaNodeIll = "meta-node-ill", Problem, "Metadata node ill" {
+        meaning: "The disk of a copy of the metadata hangs, or a metadata node cannot be called or cannot call. The other copies lead in its place if they are a majority.",
+        consequence: FEWER_COPIES,
+        cure: "Check the disk, or the firewall of the named machine. The problem ends ten seconds after the cause, or some minutes after a cause that keeps returning.",
+        page: DISKS,
+    }
     NotVoter = "not-voter", Problem, "Metadata voters changing" {
         meaning: "A metadata node is joining or leaving.",
         consequence: FEWER_COPIES,
@@ -316,7 +322,7 @@ kinds! {
         page: DISKS,
     }
     DiskOutOfService = "disk-out-of-service", Problem, "Disk failed" {
-        meaning: "A disk has failed or has gone missing while in use, or a directory is unusable.",
+        meaning: "A disk has failed, hangs or has gone missing while in use, or a directory is unusable.",
         consequence: LESS_REDUNDANCY,
         cure: "Check its mount, its permissions, `dmesg` and SMART. Then restart the server or node, or replace the disk.",
         page: DISKS,
@@ -606,6 +612,7 @@ impl FindingKind {
             _ if !is_one_server => row.title,
             Self::NoLeader => "Metadata unavailable",
             Self::MetaNodeUnreachable => "Copy of the metadata missing",
+            Self::MetaNodeIll => "Copy of the metadata hangs",
             Self::NotVoter | Self::ReplicaBehind => "Copy of the metadata catching up",
             Self::ReplicaStopped => "Copy of the metadata stopped",
             _ => row.title,

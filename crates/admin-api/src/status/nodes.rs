@@ -51,7 +51,7 @@ pub enum NodeRole {
 pub enum NodeState {
     /// The node responded.
     Up,
-    /// The node did not respond, or not in time.
+    /// The node did not respond in time, or it is a metadata node that is ill.
     Down,
 }
 

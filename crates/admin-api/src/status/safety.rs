@@ -104,6 +104,8 @@ pub struct DirectoryStatus {
     pub other_history: Option<String>,
     /// Whether the directory has a copy of the metadata that is in use and up to date.
     pub has_metadata: bool,
+    /// Whether the directory has a copy of the metadata that does not count, because its disk hangs.
+    pub is_metadata_ill: bool,
     /// Whether the directory has a file with the master key that is in use.
     pub has_master_key: bool,
     /// Message about a key file there that cannot be repaired, or whose change was undone.

@@ -88,7 +88,8 @@ fn kinds_of_findings_have_their_released_words() {
         FindingKind::ALL,
         "no-leader, format-too-old, no-gateway, \
          restoring, not-checked, check-pending, restart-blocked, config-not-loaded, \
-         certificate-expiring, certificate-renewal-due, meta-node-unreachable, not-voter, replica-behind, replica-stopped, \
+         certificate-expiring, certificate-renewal-due, meta-node-unreachable, meta-node-ill, \
+         not-voter, replica-behind, replica-stopped, \
          replicas-differ, histories-differ, meta-disk-full, metadata-damaged, backup-stale, \
          backup-misconfigured, place-missing, other-copy, quiet-in-use, empty-store, backup-failing, \
          backup-missing, no-backup, backup-damaged, backup-holding, backup-lock, backup-retention, backup-space, \

@@ -22,7 +22,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(4);
 /// Status of a metadata node, as reported by the node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetaNodeStatus {
-    /// Status of the node's replicas, one for each group.
+    /// Status of the node's replicas, one for each group; none while its disk hangs.
     pub replicas: Vec<ReplicaStatus>,
     /// Status of the file system that holds the node's metadata.
     pub disk: Option<MetaDisk>,
@@ -36,7 +36,12 @@ pub struct MetaNodeStatus {
     pub settings: Bytes,
     /// Progress of the node's scrub; `None` if the node does not scrub.
     pub scrub: Option<MetaScrubStatus>,
+    /// The node and its peers, as far as they are ill.
+    pub ill_nodes: Vec<(NodeId, MetaIllness)>,
 }
+
+/// Reason why a running node cannot do its work; `Unspecified` for a reason of a later release.
+pub type MetaIllness = meta::Illness;
 
 /// One node's view of the backup of the metadata.
 pub type MetaBackup = meta::BackupStatus;
@@ -111,7 +116,10 @@ impl MetaClient {
             let call = stub.status(with_timeout(StatusRequest {}, STATUS_TIMEOUT));
             let status = reply(call, STATUS_TIMEOUT).await?.into_inner();
             let replicas = status.groups.into_iter().map(replica_status);
+            let ill_nodes = status.ill_nodes.iter();
+            let ill_nodes = ill_nodes.map(|ill| (NodeId::new(ill.node), ill.illness()));
             Ok(MetaNodeStatus {
+                ill_nodes: ill_nodes.collect(),
                 replicas: replicas.collect::<Result<_, _>>()?,
                 disk: status.disk,
                 backup: status.backup,

@@ -24,11 +24,11 @@ impl Group {
     /// Decides whether this replica is dormant, and stops or resumes its elections. Only one task may call this.
     pub(crate) fn check_dormancy(&self) -> DormancyCheck {
         let check = self.decide_dormancy();
-        let is_awake = check.dormant_for.is_none();
+        let may_stand = check.dormant_for.is_none() && !self.abstains();
         let config = self.raft.runtime_config();
         // Each call of `elect` wakes Raft's task.
-        if config.is_elect_enabled() != is_awake {
-            config.elect(is_awake);
+        if config.is_elect_enabled() != may_stand {
+            config.elect(may_stand);
         }
         check
     }

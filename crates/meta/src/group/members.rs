@@ -63,6 +63,9 @@ pub(crate) enum TransferError {
     /// The new leader lacks log entries or does not respond. The transfer was not started.
     #[error("node {0} is not up to date yet")]
     Behind(NodeId),
+    /// The new leader is ill, and would give up the lead at once. The transfer was not started.
+    #[error("node {0} is ill: see `cairn admin status`")]
+    Ill(NodeId),
     /// The new leader did not take over in time.
     #[error("node {0} did not become the leader within {1:?}")]
     Timeout(NodeId, Duration),
@@ -101,6 +104,15 @@ impl Group {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         metrics.membership_config.membership().clone()
+    }
+
+    /// Returns the ids of the voters and learners, without this node.
+    pub(crate) fn other_members(&self) -> BTreeSet<u64> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let members = metrics.membership_config.membership().nodes();
+        let members = members.map(|(member, _)| *member);
+        members.filter(|member| *member != metrics.id).collect()
     }
 
     /// Whether a member has recently responded to this node's heartbeats. Meaningful only on the leader.
@@ -254,18 +266,19 @@ impl Group {
         changed.map(drop).map_err(not_changed)
     }
 
-    /// Picks the best successor among the other voters for which `is_eligible` is true. Responsive voters are
-    /// preferred, and among them the one with the most up-to-date log. Returns `None` if this node is not the
-    /// leader.
+    /// Picks the best successor among the other voters that are not ill, and for which `is_eligible` is true.
+    /// Responsive voters are preferred, and among them the one with the most up-to-date log. Returns `None` if this
+    /// node is not the leader.
     pub(crate) fn successor(&self, is_eligible: impl Fn(u64) -> bool) -> Option<NodeId> {
         let metrics = self.raft.metrics().borrow_watched().clone();
-        if metrics.state != ServerState::Leader {
+        if metrics.state != ServerState::Leader || self.abstains() {
             return None;
         }
         let matched = |node: NodeId| metrics.replication.as_ref()?.get(&node.get()).copied()?;
         let voters = metrics.membership_config.membership().voter_ids();
         voters
             .filter(|node| *node != metrics.id && is_eligible(*node))
+            .filter(|node| !self.health.is_peer_ill(*node))
             .map(NodeId::new)
             .max_by_key(|node| (self.responded_recently(*node), matched(*node)))
     }
@@ -288,6 +301,9 @@ impl Group {
         let mut voters = self.voter_sets().into_iter();
         if !voters.all(|voters| voters.contains(&successor.get())) {
             return Err(TransferError::NotVoter(successor));
+        }
+        if self.health.is_peer_ill(successor.get()) {
+            return Err(TransferError::Ill(successor));
         }
         let started = self.clock.monotonic();
         let successors = BTreeSet::from([successor.get()]);

@@ -35,6 +35,10 @@ impl Group {
         self: &Arc<Self>,
         checks_votes: bool,
     ) -> Result<Option<Leadership>, ReadError> {
+        // An earlier round may wait for the disk, and this query would wait behind it.
+        if self.abstains() {
+            return Err(ReadError::NotLeader(self.leader()));
+        }
         if self.has_reached_frontier() {
             return Ok(None);
         }

@@ -166,6 +166,9 @@ impl WriterThread {
     }
 
     fn write(&self, jobs: &[Job]) -> Result<(), AccessError> {
+        let _operation = self.database.begin_operation();
+        // Returns at once. A simulation lets the disk hang here, because no lock is held.
+        threads::sleep(std::time::Duration::ZERO);
         // Updates the free space for `space::admit`, and releases ballast if the disk has just filled up.
         self.database.space().measure();
         let mut batch = batch_for(jobs.iter().map(job_len));

@@ -58,7 +58,7 @@ impl HeartbeatBatches {
                 .unzip();
             let request = raft::HeartbeatRequest {
                 beats,
-                idle_groups: Vec::new(),
+                ..Default::default()
             };
             distribute(senders, call(request).await);
         }
@@ -186,7 +186,7 @@ mod tests {
         });
         raft::HeartbeatResponse {
             answers: answers.collect(),
-            accepted_groups: Vec::new(),
+            ..Default::default()
         }
     }
 
@@ -255,7 +255,7 @@ mod tests {
             }];
             Ok(raft::HeartbeatResponse {
                 answers,
-                accepted_groups: Vec::new(),
+                ..Default::default()
             })
         };
         let error = batches

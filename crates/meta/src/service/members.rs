@@ -58,9 +58,10 @@ pub(crate) async fn transfer(group: &Group, successor: NodeId) -> Result<(), Sta
     let transferred = group.transfer_leader(successor, TRANSFER_TIMEOUT).await;
     transferred.map_err(|error| match error {
         TransferError::NotLeader(leader) => not_leader(leader),
-        TransferError::NotVoter(_) | TransferError::Behind(_) | TransferError::Timeout(..) => {
-            Status::aborted(error.to_string())
-        }
+        TransferError::NotVoter(_)
+        | TransferError::Behind(_)
+        | TransferError::Ill(_)
+        | TransferError::Timeout(..) => Status::aborted(error.to_string()),
     })
 }
 

@@ -12,6 +12,7 @@ mod snapshots;
 
 use std::collections::{BTreeSet, HashMap};
 use std::future::Future;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
@@ -43,6 +44,7 @@ use crate::assumed_voters::AssumedVoters;
 use crate::config::Dial;
 use crate::consensus::{LogId, LogProgress, Snapshot, TypeConfig, Vote, wait_for_log};
 use crate::group::IdlePosition;
+use crate::health::Health;
 use crate::skew::ClockSkew;
 use crate::space::PeerRooms;
 use crate::state::SnapshotData;
@@ -79,6 +81,7 @@ pub(crate) struct Peers {
 struct SharedPeers {
     dial: Dial,
     skew: Arc<ClockSkew>,
+    health: Arc<Health>,
     rooms: PeerRooms,
     caller: OnceLock<CallerIdentity>,
     channels: RwLock<Channels>,
@@ -116,6 +119,7 @@ impl Peers {
     pub(crate) fn new(
         dial: Dial,
         skew: Arc<ClockSkew>,
+        health: Arc<Health>,
         assumed_voters: AssumedVoters,
         snapshots: usize,
     ) -> Self {
@@ -123,6 +127,7 @@ impl Peers {
             shared: Arc::new(SharedPeers {
                 dial,
                 skew,
+                health,
                 rooms: PeerRooms::default(),
                 caller: OnceLock::new(),
                 channels: RwLock::default(),
@@ -136,6 +141,11 @@ impl Peers {
     /// Returns the free space that the other nodes reported.
     pub(crate) fn rooms(&self) -> &PeerRooms {
         &self.shared.rooms
+    }
+
+    /// Returns the health of this node, with the reports of the other nodes.
+    pub(crate) fn health(&self) -> &Arc<Health> {
+        &self.shared.health
     }
 
     /// Sets the identity that all requests carry. No request can be sent until this has been called.
@@ -200,26 +210,40 @@ impl Peers {
         }
     }
 
-    /// Offers the positions of idle groups to a node, and returns the groups that it accepted. Returns `None` if the
-    /// node does not respond within `timeout`, or is an assumed voter.
+    /// Exchanges reports of health with a node, and offers it the positions of idle groups. Returns the groups that it
+    /// accepted; `None` if the node does not respond in time, or is an assumed voter.
     pub(crate) async fn send_node_heartbeat(
         &self,
         node: u64,
         positions: &[(u16, IdlePosition)],
-        timeout: Duration,
     ) -> Option<BTreeSet<u32>> {
-        let (group, _) = *positions.first()?;
+        let group = positions
+            .first()
+            .map_or(GroupId::ROOT.get(), |(group, _)| *group);
         if self.shared.assumed_voters.contains(group, node) {
             return None;
         }
+        let health = self.health();
+        health.record_call(node);
         let request = HeartbeatRequest {
             beats: Vec::new(),
             idle_groups: positions.iter().map(messages::idle_group).collect(),
+            health: Some(health.report_to(node)),
         };
         let mut client = self.client(Purpose::Messages, group, node).ok()?;
         let call = client.heartbeat(self.shared.request(request));
-        let response = self.shared.response((group, node), timeout, call).await;
-        Some(response.ok()?.accepted_groups.into_iter().collect())
+        let timeout = health.call_timeout();
+        let started = self.shared.skew.monotonic();
+        let response = self
+            .shared
+            .response((group, node), timeout, call)
+            .await
+            .ok()?;
+        health.record_latency(self.shared.skew.monotonic().saturating_sub(started));
+        if let Some(report) = response.health {
+            health.record_report(node, report);
+        }
+        Some(response.accepted_groups.into_iter().collect())
     }
 
     fn member(&self, group: u16, target: u64) -> MemberNetwork {
@@ -356,6 +380,7 @@ impl SharedPeers {
         match tokio::time::timeout(timeout, call).await {
             Ok(Ok(response)) => {
                 let elapsed = self.skew.monotonic().saturating_sub(started);
+                self.health.record_response(node);
                 self.skew.observe(node, response.metadata(), elapsed);
                 self.rooms
                     .observe(node, response.metadata(), started + elapsed);
@@ -404,6 +429,8 @@ pub(crate) struct GroupAppends {
     pub(crate) pacing: Option<Arc<Pacing>>,
     /// Limit on the bytes in flight to one member.
     pub(crate) window_len: usize,
+    /// Whether the node is ill and leaves the group to others, so that it sends neither entries nor heartbeats.
+    pub(crate) abstains: Arc<AtomicBool>,
     /// The leader's own log; set once the group runs.
     pub(crate) log: OnceLock<LogProgress>,
     /// Appends that were sent while an earlier one was in flight.
@@ -442,6 +469,11 @@ impl MemberNetwork {
         let peers = &self.peers;
         let group = self.group;
         let target = self.target;
+        if self.appends.abstains.load(Ordering::Relaxed) {
+            return Err(unreachable(
+                "this node is ill, and leaves the group to others",
+            ));
+        }
         if peers.shared.assumed_voters.contains(group, target) {
             return Ok(Ok(request.last_log_id()));
         }

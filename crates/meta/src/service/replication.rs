@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_rpc::identity::RAFT_CALLERS;
+use cairn_rpc::identity::{RAFT_CALLERS, claimed_node};
 use cairn_rpc::proto::raft;
 use cairn_rpc::proto::raft::raft_server::Raft;
+use cairn_types::id::NodeId;
 use openraft::raft::{AppendError, TransferLeaderError};
 use tokio::sync::OwnedMutexGuard;
 use tonic::metadata::MetadataMap;
@@ -156,6 +157,10 @@ impl Raft for RaftService {
         if self.node.space().room().is_exhausted() && is_backlog(&request) {
             return Err(Status::unavailable("the disk has no room to catch up"));
         }
+        // Raft's task may wait for the disk too, and each repeated append would then stay in its queue.
+        if self.node.health().is_disk_hung() {
+            return Err(Status::unavailable("the disk hangs"));
+        }
         let from = sender(&request);
         let response = self.append(request).await?;
         Ok(self.respond(&caller, from, response))
@@ -166,9 +171,11 @@ impl Raft for RaftService {
         request: Request<raft::HeartbeatRequest>,
     ) -> Result<Response<raft::HeartbeatResponse>, Status> {
         let (caller, request) = self.admit(request)?;
-        let idle_vote = request.idle_groups.first().and_then(|idle| idle.vote);
-        let idle_sender = idle_vote.map_or(0, |vote| vote.node);
-        let from = request.beats.first().map_or(idle_sender, sender);
+        let from = claimed_node(&caller).map_or(0, NodeId::get);
+        let health = request.health.map(|report| {
+            self.node.health().record_report(from, report);
+            self.node.health().report_to(from)
+        });
         let idle_groups = request.idle_groups.into_iter();
         let accepted_groups = idle_groups.filter_map(|idle| self.accept(idle)).collect();
         let answers = request.beats.into_iter().map(async |beat| {
@@ -184,6 +191,7 @@ impl Raft for RaftService {
         let response = raft::HeartbeatResponse {
             answers,
             accepted_groups,
+            health,
         };
         Ok(self.respond(&caller, from, response))
     }

@@ -119,6 +119,7 @@ impl Tables {
         let rocks = self.database.rocks();
         TableView {
             reads: Some(&self.reads),
+            judged: Some(&self.database),
             ..TableView::of(rocks, family, Some(rocks.snapshot()))
         }
     }
@@ -126,11 +127,13 @@ impl Tables {
     /// Returns the result of `read` for a consistent view of the current state. A snapshot takes RocksDB's main
     /// mutex twice, so `read` first runs without one. It runs again with a snapshot if a write has overlapped it.
     pub(crate) fn read_briefly<T>(&self, read: impl Fn(&TableView<'_>) -> T) -> T {
+        let _operation = self.database.begin_operation();
         let ended = self.ended_writes.load(Ordering::SeqCst);
         let is_unchanged = || self.begun_writes.load(Ordering::SeqCst) == ended;
         if is_unchanged() {
             let result = read(&TableView {
                 reads: Some(&self.reads),
+                judged: None,
                 ..self.latest()
             });
             if is_unchanged() {
@@ -143,7 +146,10 @@ impl Tables {
     /// Returns a view for the state machine. It needs no snapshot, because only the state machine changes the
     /// tables, and it hides the rows that it is writing.
     pub(crate) fn latest(&self) -> TableView<'_> {
-        TableView::of(self.database.rocks(), self.family(), None)
+        TableView {
+            judged: Some(&self.database),
+            ..TableView::of(self.database.rocks(), self.family(), None)
+        }
     }
 
     /// Writes the effects of applied entries and the new applied position in one batch. Does not sync.
@@ -268,6 +274,8 @@ pub(crate) struct TableView<'a> {
     options: ReadOptions,
     snapshot: Option<SnapshotWithThreadMode<'a, Rocks>>,
     reads: Option<&'a ReadCounters>,
+    /// Database for which each point read counts as an operation.
+    judged: Option<&'a Database>,
 }
 
 impl<'a> TableView<'a> {
@@ -287,6 +295,7 @@ impl<'a> TableView<'a> {
             options,
             snapshot,
             reads: None,
+            judged: None,
         }
     }
 
@@ -329,6 +338,7 @@ impl Store for TableView<'_> {
         if let Some(reads) = self.reads {
             reads.gets.inc();
         }
+        let _operation = self.judged.and_then(Database::begin_operation);
         let value = self.rocks.get_cf_opt(&self.family, key, &self.options);
         Ok(value.map_err(failed)?.map(Bytes::from))
     }

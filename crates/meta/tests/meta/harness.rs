@@ -56,13 +56,16 @@ pub(crate) struct Net {
 pub(crate) struct Distance {
     /// Node whose requests are held back, and arrive only when this changes.
     pub(crate) muted: watch::Sender<Option<u64>>,
+    /// Like `muted`, for the requests to a node.
+    pub(crate) deaf: watch::Sender<Option<u64>>,
 }
 
 impl Distance {
-    /// Returns the far end of a connection from the node `from`.
-    fn relay(&self, from: u64, caller: DuplexStream) -> DuplexStream {
+    /// Returns the far end of a connection from the node `from` to the node `to`.
+    fn relay(&self, from: u64, to: u64, caller: DuplexStream) -> DuplexStream {
         let (node, far) = tokio::io::duplex(1024 * 1024);
         let mut muted = self.muted.subscribe();
+        let mut deaf = self.deaf.subscribe();
         tokio::runtime::Handle::current().spawn(async move {
             let (mut requests, mut caller) = tokio::io::split(caller);
             let (mut responses, mut node) = tokio::io::split(node);
@@ -73,6 +76,7 @@ impl Distance {
                     while let len @ 1.. = requests.read(&mut buffer).await? {
                         tokio::time::sleep(Duration::from_millis(10)).await;
                         drop(muted.wait_for(|node| *node != Some(from)).await);
+                        drop(deaf.wait_for(|node| *node != Some(to)).await);
                         node.write_all(buffer.split_at(len).0).await?;
                     }
                     io::Result::Ok(())
@@ -174,7 +178,7 @@ impl Net {
                     far = link.relay(far);
                 }
                 if let Some((distance, from)) = distance {
-                    far = distance.relay(from, far);
+                    far = distance.relay(from, node, far);
                 }
                 listener.send(Ok(far)).await.map_err(|_| down())?;
                 Ok::<_, io::Error>(TokioIo::new(near))

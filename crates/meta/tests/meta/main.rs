@@ -14,6 +14,7 @@ mod freeze;
 mod growth;
 mod harness;
 mod identities;
+mod illness;
 mod restore;
 mod single;
 mod sockets;

@@ -262,6 +262,10 @@ pub const TABLE: &[MetricRow] = &[
         "Time to apply one batch of Raft log entries to the metadata tables",
     ),
     gauge(
+        "cairn_meta_ill",
+        "1 while a metadata node's disk hangs or its calls fail in one direction, by node",
+    ),
+    gauge(
         "cairn_raft_dormant_groups",
         "Idle Raft groups that have stopped their own heartbeats and timers, by node",
     ),
@@ -334,6 +338,10 @@ pub const TABLE: &[MetricRow] = &[
         "Failed attempts to reach, write or verify the backup, by kind: log, snapshot or everything",
     ),
     counter(
+        "cairn_meta_write_stalls_total",
+        "Times that RocksDB has held back writes until its flushes and compactions catch up, by node and kind: slowed or stopped",
+    ),
+    counter(
         "cairn_meta_gets_total",
         "Point reads that queries made in the metadata tables",
     ),
@@ -376,6 +384,14 @@ pub const TABLE: &[MetricRow] = &[
     counter(
         "cairn_http_throttled_requests_total",
         "Requests rejected by a limit on requests or bytes per second, by limit: account or bucket",
+    ),
+    counter(
+        "cairn_http_overload_rejections_total",
+        "Requests that got SlowDown before they started, because the store was overloaded",
+    ),
+    gauge(
+        "cairn_http_queued_requests",
+        "Requests that wait for their turn, because the store is busy",
     ),
     seconds(
         "cairn_http_request_seconds",

@@ -31,6 +31,11 @@ impl Supervisor {
         let is_current = |node: NodeId| {
             voters.contains(&node) && (holders.is_empty() || holders.contains(&node.get()))
         };
+        // A replica judges its disk within seconds. If the hang lasts, the supervisor closes the replica.
+        let is_ill = |one: &Directory| {
+            self.replicas.is_ill(&one.meta_path())
+                || (one.replica.is_some() && self.directories.hangs(one))
+        };
         let directories = self.directories.expected().map(|one| DirectoryStatus {
             path: one.path.to_string_lossy().into_owned(),
             disk: one.disk_id(),
@@ -47,7 +52,9 @@ impl Supervisor {
                 }
                 _ => None,
             },
+            is_metadata_ill: is_ill(one),
             has_metadata: one.is_present()
+                && !is_ill(one)
                 && self
                     .replicas
                     .node_in(&one.meta_path())

@@ -242,8 +242,12 @@ fn class_of(status: &ClusterStatus, finding: &Finding, rank: Rank) -> Class {
     let is_cluster = status.server.is_none();
     let is_path = matches!(finding.subject, Subject::Place(_));
     match finding.kind.known() {
-        Some(Kind::MetaNodeUnreachable | Kind::StorageNodeUnreachable) if is_cluster => Class::Node,
-        Some(Kind::MetaNodeUnreachable) if is_path => Class::Disk,
+        Some(Kind::MetaNodeUnreachable | Kind::MetaNodeIll | Kind::StorageNodeUnreachable)
+            if is_cluster =>
+        {
+            Class::Node
+        }
+        Some(Kind::MetaNodeUnreachable | Kind::MetaNodeIll) if is_path => Class::Disk,
         // The copy of the metadata on a disk of a single server fails with that disk.
         Some(Kind::MetaNodeUnreachable | Kind::ReplicaStopped) if !is_cluster => Class::Effect,
         Some(

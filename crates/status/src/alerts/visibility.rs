@@ -15,7 +15,11 @@ pub(super) fn is_hidden(status: &ClusterStatus, key: &Key) -> bool {
     match key.known_kind() {
         // A node of a later release has announced the finding, and may still see it.
         None => status.nodes.iter().any(is_of_other_release),
-        Some(FindingKind::MetaNodeUnreachable | FindingKind::StorageNodeUnreachable) => false,
+        Some(
+            FindingKind::MetaNodeUnreachable
+            | FindingKind::MetaNodeIll
+            | FindingKind::StorageNodeUnreachable,
+        ) => false,
         Some(kind) => {
             is_subject_away(status, key)
                 || is_source_missing(status, kind)

@@ -16,6 +16,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::Peers;
 use crate::config::Dial;
 use crate::consensus::{Snapshot, SnapshotMeta, Vote};
+use crate::health::Health;
 use crate::service::messages::append_response;
 use crate::skew::ClockSkew;
 use crate::state::{SnapshotBatch, SnapshotData, SnapshotRows};
@@ -45,6 +46,7 @@ impl Raft for StalledReceiver {
         });
         Ok(Response::new(raft::HeartbeatResponse {
             accepted_groups: Vec::new(),
+            health: None,
             answers: answers.collect(),
         }))
     }
@@ -133,6 +135,7 @@ async fn stalled_snapshots_do_not_delay_heartbeats() {
     let peers = Peers::new(
         dial,
         Arc::new(ClockSkew::new(SystemClock::shared())),
+        Arc::new(Health::new(SystemClock::shared(), Duration::ZERO, true)),
         crate::AssumedVoters::default(),
         2,
     );

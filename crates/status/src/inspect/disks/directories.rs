@@ -21,6 +21,11 @@ pub(crate) fn check(server: Option<&ServerStatus>, disks: &[DiskStatus]) -> Vec<
     let missing = directories().filter(|one| !one.is_present && one.other_history.is_none());
     let of_metadata = missing.filter(|directory| directory.is_for_metadata);
     findings.extend(of_metadata.map(missing_metadata));
+    findings.extend(
+        directories()
+            .filter(|one| one.is_metadata_ill)
+            .map(ill_metadata),
+    );
     let copies = server.metadata_copies();
     let required = server.metadata_copies_wanted;
     let has_failed = |one: &DirectoryStatus| {
@@ -28,7 +33,8 @@ pub(crate) fn check(server: Option<&ServerStatus>, disks: &[DiskStatus]) -> Vec<
         let mut failed = disks.iter().filter(|disk| !disk.is_in_service());
         !one.is_for_metadata && failed.any(|disk| one.disk.is_none_or(|own| own == disk.disk))
     };
-    if copies < required && directories().all(|one| one.is_present && !has_failed(one)) {
+    let works = |one: &DirectoryStatus| one.is_present && !one.is_metadata_ill && !has_failed(one);
+    if copies < required && directories().all(works) {
         let cause = format!("{copies} of {required} copies of the metadata are up to date");
         findings.push(FindingKind::NotVoter.about_store(cause).cure(
             "remove no disk while the others catch up; if this lasts, check the disks that hold no metadata, and restart \
@@ -44,6 +50,14 @@ pub(crate) fn check(server: Option<&ServerStatus>, disks: &[DiskStatus]) -> Vec<
         )
     }));
     findings
+}
+
+fn ill_metadata(directory: &DirectoryStatus) -> Finding {
+    let path = &directory.path;
+    let cause = format!("the disk of {path} hangs, with a copy of the metadata");
+    FindingKind::MetaNodeIll
+        .about(Subject::Place(path.clone()), cause)
+        .cure("check `dmesg`, SMART and the load of that disk; if it is broken, replace it")
 }
 
 fn missing_metadata(directory: &DirectoryStatus) -> Finding {

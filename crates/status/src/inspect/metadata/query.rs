@@ -1,5 +1,7 @@
 //! Queries the metadata nodes for their replicas, and the root group for the chosen voters.
 
+use std::collections::BTreeMap;
+
 use cairn_admin_api::status::STATUS_TIMEOUT;
 use cairn_admin_api::units::name_order;
 use cairn_cluster_client::topology::Layout;
@@ -30,8 +32,12 @@ pub fn query_meta_nodes<'a>(
             known.sort_unstable();
             nodes.extend(known.into_iter().map(|id| (id, None)));
         }
-        let reports = nodes.into_iter().map(|(id, row)| async move {
-            let status = meta.node_status(id).await;
+        let statuses = join_all(nodes.iter().map(|(id, _)| meta.node_status(*id))).await;
+        let responses = statuses.iter().flatten();
+        let illnesses: BTreeMap<_, _> = responses
+            .flat_map(|status| status.ill_nodes.clone())
+            .collect();
+        let reports = nodes.into_iter().zip(statuses).map(|((id, row), status)| {
             let reported = status.as_ref().ok();
             MetaNodeReport {
                 id,
@@ -43,10 +49,11 @@ pub fn query_meta_nodes<'a>(
                 alerts: reported.and_then(|status| serde_json::from_slice(&status.alerts).ok()),
                 settings: reported.and_then(|status| serde_json::from_slice(&status.settings).ok()),
                 scrub: reported.and_then(|status| status.scrub.clone()),
+                illness: illnesses.get(&id).copied(),
                 replicas: status.map(|status| status.replicas),
             }
         });
-        MetadataReport::new(join_all(reports).await)
+        MetadataReport::new(reports.collect())
     })
 }
 

@@ -1,8 +1,9 @@
-//! Problems of the metadata nodes and their replicas: missing votes, lag, and different contents. Does no I/O.
+//! Problems of the metadata nodes and their replicas: illness, missing votes, lag, and different contents. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_admin_api::status::{Finding, FindingKind, Subject};
+use cairn_cluster_client::meta::MetaIllness;
 use cairn_types::cluster::{ChosenVoters, ReplicaState};
 use cairn_types::id::{GroupId, NodeId};
 
@@ -25,6 +26,10 @@ pub(crate) fn check(
         .collect();
     let mut problems = Vec::new();
     for report in metadata.nodes() {
+        if let Some(illness) = report.illness {
+            problems.extend(describe_illness(report, illness));
+            continue;
+        }
         // An unreachable node cannot become a voter, so its missing votes are no problem of their own.
         problems.extend(match &report.replicas {
             Ok(_) => find_missing_votes(metadata, report, &views, chosen),
@@ -45,6 +50,36 @@ pub(crate) fn check(
         problems.extend(find_divergence(metadata, *group, view));
     }
     problems
+}
+
+/// Reports an ill node of a cluster. A single server has a finding about the directory instead.
+fn describe_illness(report: &MetaNodeReport, illness: MetaIllness) -> Option<Finding> {
+    let address = &report.row.as_ref()?.address;
+    let node = format!("{} at {address}", report.title());
+    let (cause, cure) = match illness {
+        MetaIllness::DiskHangs => {
+            let directory = report.disk.as_ref().map(|disk| &disk.directory);
+            let place = directory.map_or_default(|directory| format!(" ({directory})"));
+            (
+                format!("the disk of {node} hangs{place}"),
+                "check `dmesg`, SMART and the load of that disk; if it is broken, replace the node",
+            )
+        }
+        MetaIllness::CannotBeCalled => (
+            format!("{node} runs, but cannot be called"),
+            "let connections to that address through the firewall of its machine, or correct the address",
+        ),
+        MetaIllness::CannotCall => (
+            format!("{node} runs, but cannot call the other metadata nodes"),
+            "check the firewall, the routes and the name resolution of its machine",
+        ),
+        MetaIllness::Unspecified => (format!("{node} is ill"), "check its log"),
+    };
+    Some(
+        FindingKind::MetaNodeIll
+            .about(report.name(), cause)
+            .cure(cure),
+    )
 }
 
 /// Reports a node that does not vote in all groups in which it should.
@@ -231,6 +266,36 @@ mod tests {
                 .map(|one| format!("{} {}", one.kind, one.subject))
                 .collect();
             assert_eq!(found, is_behind.then_some("replica-behind m2").as_slice());
+        }
+    }
+
+    #[test]
+    fn ill_node_has_one_problem_with_its_cause_whether_or_not_it_responds() {
+        let follower = || Some(replica("follower", 3, 9, &[1, 2]));
+        for (illness, replica_of_2, cause) in [
+            (
+                MetaIllness::DiskHangs,
+                follower(),
+                "the disk of metadata node m2 at b:1 hangs",
+            ),
+            (
+                MetaIllness::CannotBeCalled,
+                None,
+                "m2 at b:1 runs, but cannot be called",
+            ),
+            (
+                MetaIllness::CannotCall,
+                follower(),
+                "m2 at b:1 runs, but cannot call",
+            ),
+        ] {
+            let mut ill = report(2, replica_of_2);
+            ill.illness = Some(illness);
+            ill.row.as_mut().unwrap().address = "b:1".to_owned();
+            let nodes = vec![report(1, Some(replica("leader", 3, 9, &[1, 2]))), ill];
+            let found = check(&MetadataReport::new(nodes), &[GROUP], None);
+            assert_eq!(found.len(), 1, "{found:?}");
+            assert!(found[0].message.contains(cause), "{found:?}");
         }
     }
 

@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 
 use cairn_admin_api::status::{self, AlertsView, BackupView, MetaDiskStatus};
 use cairn_admin_api::units::name_order;
-use cairn_cluster_client::meta::{MetaBackup, MetaDisk, MetaScrubStatus, NodeError, ReplicaStatus};
+use cairn_cluster_client::meta::{
+    MetaBackup, MetaDisk, MetaIllness, MetaScrubStatus, NodeError, ReplicaStatus,
+};
 use cairn_settings::SettingsView;
 use cairn_types::cluster::{MetaNode, ReplicaState};
 use cairn_types::id::{GroupId, NodeId};
@@ -40,6 +42,8 @@ pub struct MetaNodeReport {
     pub(crate) settings: Option<SettingsView>,
     /// `None` if the node did not report a scrub.
     pub scrub: Option<MetaScrubStatus>,
+    /// Illness that the node has reported, itself or through a peer.
+    pub illness: Option<MetaIllness>,
 }
 
 /// State of a Raft group, combined from the reports of its reachable members.
@@ -81,10 +85,10 @@ impl MetadataReport {
         self.nodes.iter().all(|report| report.row.is_none())
     }
 
-    /// Returns whether a node responded.
+    /// Returns whether a node responded, and is not ill.
     pub fn is_up(&self, node: NodeId) -> bool {
         let mut nodes = self.nodes.iter();
-        nodes.any(|report| report.id == node && report.replicas.is_ok())
+        nodes.any(|report| report.id == node && report.is_up())
     }
 
     /// Returns the name of a node.
@@ -193,6 +197,11 @@ impl MetadataReport {
 }
 
 impl MetaNodeReport {
+    /// Returns whether the node responded, and is not ill.
+    pub(crate) fn is_up(&self) -> bool {
+        self.replicas.is_ok() && self.illness.is_none()
+    }
+
     /// Returns the registered name of the node, or `node-<id>`.
     pub fn name(&self) -> String {
         self.row

@@ -35,6 +35,7 @@ pub fn report(id: u64, replicas: Option<ReplicaStatus>) -> MetaNodeReport {
         alerts: None,
         settings: None,
         scrub: None,
+        illness: None,
     }
 }
 
