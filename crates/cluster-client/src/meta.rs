@@ -72,6 +72,8 @@ struct Node {
     stub: NodeStub,
     batching: Arc<BatchingClient>,
     votes: Arc<VoteReader>,
+    /// Time until which attempts soon look for a successor of this node, in milliseconds of the monotonic clock.
+    suspected_until_ms: Arc<AtomicU64>,
 }
 
 /// Default time limit of a request, for all its attempts together.
@@ -570,6 +572,7 @@ fn node(caller: &CallerIdentity, id: NodeId, address: Option<String>, channel: C
         channel,
         caller: caller.to(id),
         votes: Arc::new(VoteReader::new(id, stub.clone())),
+        suspected_until_ms: Arc::default(),
         stub,
         batching,
     }

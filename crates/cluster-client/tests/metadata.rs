@@ -16,8 +16,8 @@ use cairn_cluster_client::{
 };
 use cairn_rpc::identity::{CallerCheck, CallerIdentity, META_CALLERS, Role};
 use cairn_rpc::in_process::{InProcess, in_process};
-use cairn_rpc::proto::meta::GroupStatus;
 use cairn_rpc::proto::meta::meta_server::MetaServer;
+use cairn_rpc::proto::meta::{GroupStatus, GroupVote};
 use cairn_rpc::socket::{Dialer, listen};
 use cairn_runtime::{Metrics, SystemClock, Tasks};
 use cairn_testkit::metadata_service::{self, MetadataNode, MetadataService, NodeReply};
@@ -74,6 +74,7 @@ struct Node {
     default: Arc<Mutex<Option<Answer>>>,
     mutations: Arc<Mutex<Vec<MutationRequest>>>,
     queries: Arc<AtomicUsize>,
+    vote: Arc<Mutex<Option<GroupVote>>>,
 }
 
 impl Node {
@@ -146,6 +147,10 @@ impl MetadataNode for Node {
 
     fn for_batch(&self) -> Option<Self> {
         Some(self.clone())
+    }
+
+    fn vote(&self) -> Option<GroupVote> {
+        *self.vote.lock().unwrap()
     }
 
     async fn status(&self) -> Result<Vec<GroupStatus>, Status> {
@@ -277,6 +282,33 @@ async fn client_finds_the_leader_and_sends_later_requests_to_it_first() {
     assert_eq!(three.mutation_count(), 6);
     assert_eq!(client.query(GROUP, &query()).await.unwrap().index, 43);
     assert_eq!(one.query_count(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn request_leaves_a_silent_leader_as_soon_as_most_nodes_have_voted_for_another() {
+    let tasks = Tasks::new();
+    let ([one, two, three], client) = nodes::<3>(&tasks, LONG);
+    for follower in [&two, &three] {
+        follower.answer_always(Answer::NotLeader(Some(1)));
+    }
+    client.mutate(GROUP, mutation()).await.unwrap();
+    one.answer_always(Answer::Hang);
+    let vote_for_three = |node: &Node| {
+        *node.vote.lock().unwrap() = Some(GroupVote { term: 2, node: 3 });
+    };
+    *two.vote.lock().unwrap() = Some(GroupVote { term: 1, node: 1 });
+    vote_for_three(&three);
+
+    let mut request = client.mutate(GROUP, mutation());
+    // The second attempt at node 1 begins after 1.5 s, and has 3 s.
+    let waited = tokio::time::timeout(Duration::from_secs(3), &mut request).await;
+    assert!(waited.is_err());
+    assert_eq!(one.mutation_count(), 3, "one vote is too few");
+    vote_for_three(&two);
+    three.answer_always(Answer::Done);
+    let waited = tokio::time::timeout(SHORT, request).await;
+    waited.unwrap().unwrap();
+    assert_eq!(three.request_ids().last(), one.request_ids().last());
 }
 
 #[tokio::test]

@@ -7,13 +7,14 @@ use cairn_rpc::in_process::{Services, in_process};
 use cairn_rpc::proto::meta::meta_server::{Meta, MetaServer};
 use cairn_rpc::proto::meta::{
     BackupStatus, BatchRequest, ChangeMembersRequest, ChangeMembersResponse, GroupStatus,
-    HostedRequest, HostedResponse, IdentifyRequest, IdentifyResponse, IdentityBarrierRequest,
-    IdentityBarrierResponse, IdentityLease, InviteRequest, InviteResponse, LeaseIdentitiesResponse,
-    MutateRequest, MutateResponse, QueryRequest, QueryResponse, RecodeRequest, RecodeResponse,
-    RequestBackupRequest, RequestBackupResponse, StatusRequest, StatusResponse, TakeTokensRequest,
-    TakeTokensResponse, TransferLeaderRequest, TransferLeaderResponse, VotesRequest, VotesResponse,
-    WatchFeedsRequest, WatchFeedsResponse, WatchIdentitiesRequest, WatchIdentitiesResponse,
-    WatchLogRequest, WatchLogResponse, mutate_response, query_response,
+    GroupVote, HostedRequest, HostedResponse, IdentifyRequest, IdentifyResponse,
+    IdentityBarrierRequest, IdentityBarrierResponse, IdentityLease, InviteRequest, InviteResponse,
+    LeaseIdentitiesResponse, MutateRequest, MutateResponse, QueryRequest, QueryResponse,
+    RecodeRequest, RecodeResponse, RequestBackupRequest, RequestBackupResponse, StatusRequest,
+    StatusResponse, TakeTokensRequest, TakeTokensResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VotesRequest, VotesResponse, WatchFeedsRequest, WatchFeedsResponse,
+    WatchIdentitiesRequest, WatchIdentitiesResponse, WatchLogRequest, WatchLogResponse,
+    mutate_response, query_response,
 };
 use cairn_runtime::{Metrics, Tasks};
 use cairn_types::id::{Epoch, GroupId};
@@ -39,6 +40,11 @@ pub trait MetadataNode: Send + Sync + 'static {
     where
         Self: Sized,
     {
+        None
+    }
+
+    /// Returns the node's vote in all groups. Unless overridden, calls for votes fail as unimplemented.
+    fn vote(&self) -> Option<GroupVote> {
         None
     }
 
@@ -112,8 +118,14 @@ impl<N: MetadataNode> Meta for MetadataService<N> {
         }))
     }
 
-    async fn votes(&self, _: Request<VotesRequest>) -> Result<Response<VotesResponse>, Status> {
-        Err(unimplemented())
+    async fn votes(
+        &self,
+        request: Request<VotesRequest>,
+    ) -> Result<Response<VotesResponse>, Status> {
+        let vote = self.0.vote().ok_or_else(unimplemented)?;
+        let groups = request.into_inner().groups.into_iter();
+        let votes = groups.map(|group| (group, vote)).collect();
+        Ok(Response::new(VotesResponse { votes }))
     }
 
     async fn batch(

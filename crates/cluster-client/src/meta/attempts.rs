@@ -1,5 +1,6 @@
 //! Retry logic of a metadata request: choice of the next node, backoff, timeouts and the deadline.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -23,6 +24,17 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_
 
 /// Time for which leaders confirm all reads themselves after votes have failed to confirm one.
 const VOTES_PAUSE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Time without a reply after which an attempt looks for a successor of its node. No election ends sooner, and a
+/// long poll has returned by then.
+const SILENCE_GRACE: Duration = Duration::from_millis(1200);
+
+/// Time between two searches for a successor.
+const SUCCESSOR_INTERVAL: Duration = Duration::from_millis(150);
+
+/// Time after a node's silence in which further attempts at it search without `SILENCE_GRACE`. So a request that
+/// needs several of its groups waits only once.
+const SUSPICION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// State of all attempts of one request.
 pub(super) struct Attempts<'a> {
@@ -209,19 +221,18 @@ impl Attempt<'_> {
     /// Requests the votes of the other nodes. Returns `None` if the leader is to confirm the read, as it always does
     /// for the root group: requests of clients rarely wait for that group.
     fn request_votes(&self) -> Option<PendingVotes> {
-        let Attempts {
-            shared,
-            nodes,
-            group,
-            ..
-        } = self.attempts;
+        let Attempts { shared, group, .. } = self.attempts;
         let paused_until = shared.votes_paused_until_ms.load(Ordering::Relaxed);
         if *group == GroupId::ROOT || millis(shared.clock.monotonic()) < paused_until {
             return None;
         }
+        Some(self.votes_of_others())
+    }
+
+    fn votes_of_others(&self) -> PendingVotes {
+        let Attempts { nodes, group, .. } = self.attempts;
         let others = nodes.iter().filter(|node| node.id != self.node.id);
-        let readers = others.map(|node| &*node.votes);
-        Some(PendingVotes::request(*group, readers))
+        PendingVotes::request(*group, others.map(|node| &*node.votes))
     }
 
     pub(super) async fn mutate(
@@ -252,14 +263,49 @@ impl Attempt<'_> {
         request
     }
 
-    /// Waits for the reply until the timeout of this attempt.
+    /// Waits for the reply until the timeout of this attempt, or until the other nodes have replaced this one.
     async fn reply<T>(
         &self,
         call: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<Response<T>, Status> {
-        tokio::time::timeout(self.timeout, call)
-            .await
-            .unwrap_or_else(|_| Err(Status::deadline_exceeded("the node did not reply in time")))
+        let now_ms = || millis(self.attempts.shared.clock.monotonic());
+        let suspected_until_ms = &self.node.suspected_until_ms;
+        let is_suspected = now_ms() < suspected_until_ms.load(Ordering::Relaxed);
+        let grace = if is_suspected {
+            SUCCESSOR_INTERVAL
+        } else {
+            SILENCE_GRACE
+        };
+        let mut call = pin!(call);
+        if let Ok(reply) = tokio::time::timeout(grace.min(self.timeout), &mut call).await {
+            return reply;
+        }
+        let late = || Status::deadline_exceeded("the node did not reply in time");
+        let rest = self.timeout.checked_sub(grace).ok_or_else(late)?;
+        if !is_suspected {
+            suspected_until_ms.store(now_ms() + millis(SUSPICION_TIMEOUT), Ordering::Relaxed);
+        }
+        tokio::select! {
+            biased;
+            reply = call => reply,
+            successor = Box::pin(tokio::time::timeout(rest, self.find_successor())) => {
+                // The node may have proposed the mutation before it was replaced.
+                Err(successor.map_or_else(|_| late(), |node| status::unknown(status::not_leader(Some(node)))))
+            }
+        }
+    }
+
+    /// Waits until most nodes have voted for another node than that of this attempt, and returns it. Cancel safe.
+    async fn find_successor(&self) -> NodeId {
+        loop {
+            let choice = self
+                .votes_of_others()
+                .choice_of_most(self.attempts.nodes.len());
+            if let Some(successor) = choice.await.filter(|node| *node != self.node.id) {
+                return successor;
+            }
+            tokio::time::sleep(SUCCESSOR_INTERVAL).await;
+        }
     }
 }
 

@@ -95,6 +95,24 @@ impl PendingVotes {
         };
         tokio::time::timeout(VOTES_GRACE, count).await == Ok(true)
     }
+
+    /// Returns the leader or candidate for which more than half of `node_count` nodes have the same vote. Waits at
+    /// most `CALL_TIMEOUT`. The result is only a hint, because learners count too.
+    pub(super) async fn choice_of_most(mut self, node_count: usize) -> Option<NodeId> {
+        let mut votes = Vec::new();
+        let count = async {
+            loop {
+                let Ok((_, vote)) = self.0.next().await? else {
+                    continue;
+                };
+                votes.push(vote);
+                if votes.iter().filter(|other| **other == vote).count() * 2 > node_count {
+                    return Some(NodeId::new(vote.node));
+                }
+            }
+        };
+        tokio::time::timeout(CALL_TIMEOUT, count).await.ok()?
+    }
 }
 
 fn is_quorum(nodes: &[u64], voter_sets: &[VoterSet]) -> bool {
