@@ -200,7 +200,7 @@ impl Group {
     }
 
     /// Whether this node is ill, and leaves the group to the other voters. openraft may still take it for the leader.
-    fn abstains(&self) -> bool {
+    pub(crate) fn abstains(&self) -> bool {
         self.abstains.load(Ordering::Relaxed)
     }
 

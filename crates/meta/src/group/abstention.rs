@@ -1,8 +1,9 @@
 //! Decides whether an ill node leaves a group to the other voters. No I/O and no clock.
 //!
-//! A node that *abstains* sends no heartbeats and no entries, serves no request, and does not stand for election. It
-//! still votes and stores entries, as far as it can. For the others it is a leader that has been cut off, so they elect
-//! a successor as usual, and no rule of Raft changes. None of this needs openraft's task, which may wait for the disk.
+//! A node that *abstains* sends no heartbeats and no entries, serves no request, and takes no part in elections. It
+//! still stores the entries of a leader, as far as it can. For the others it is a leader that has been cut off, so
+//! they elect a successor as usual, and no rule of Raft changes. None of this needs openraft's task, which may wait for
+//! the disk.
 //!
 //! A slow leader is better than none. So a node abstains only while a majority of the voters is well, and gives that
 //! up for a while if they elect nobody.

@@ -113,6 +113,10 @@ impl RaftService {
     ) -> Result<Response<raft::VoteResponse>, Status> {
         let (caller, request) = self.admit(request)?;
         let group = self.group(messages::group_number(request.group).map_err(malformed)?)?;
+        // The others need no vote from this node. Its log may be longer, which would delay their next attempts.
+        if group.abstains() {
+            return Err(Status::aborted("this node is ill, and abstains"));
+        }
         let request = messages::read_vote_request(request, group.vote()).map_err(malformed)?;
         let from = request.vote.leader_id.node_id;
         let response = if is_pre_vote {
