@@ -85,6 +85,8 @@ pub enum UnavailableReason {
     SettingsChanged,
     /// The gateway has no memory left for the request.
     Busy,
+    /// The request has waited too long for its turn. Clients get the same name as for `Busy`.
+    Overload,
     /// An account or a bucket has exceeded its limit on requests or bytes per second.
     RateLimit,
     /// The process has not joined its cluster yet.
@@ -119,7 +121,7 @@ impl UnavailableReason {
             Self::TooFewShards => "too-few-shards",
             Self::Overtaken => "overtaken",
             Self::SettingsChanged => "settings-changed",
-            Self::Busy => "busy",
+            Self::Busy | Self::Overload => "busy",
             Self::RateLimit => "rate-limit",
             Self::Starting => "starting",
             Self::Stopping => "stopping",
@@ -207,6 +209,14 @@ impl ApiError {
         Self {
             reason: Some(reason),
             ..error.into()
+        }
+    }
+
+    /// Creates the error for a request that has not started because the store is overloaded (`SlowDown`).
+    pub(crate) fn overloaded() -> Self {
+        Self {
+            reason: Some(UnavailableReason::Overload),
+            ..Self::slow_down()
         }
     }
 

@@ -29,6 +29,7 @@
 //! - `recheck` authorizes long requests again, so that a revocation ends them.
 //! - `rate_limit` rejects requests beyond the rates of an account or a bucket, and slows transfers
 //!   down.
+//! - `overload` lets requests wait while the store is busy, and rejects them if that lasts.
 //! - `cors` applies a bucket's CORS rules to requests from web pages.
 //! - `ops` has the handlers, in one file for each operation or group of similar operations.
 //! - `api_error` maps all errors to S3 error codes.
@@ -110,6 +111,7 @@ mod non_s3_paths;
 mod one_server;
 mod ops;
 mod origin;
+mod overload;
 mod own_task;
 mod pipeline;
 mod private_clients;
@@ -260,6 +262,7 @@ pub struct Gateway {
     tasks: Arc<Tasks>,
     authorizer: Arc<Authorizer>,
     limits: RateLimiter,
+    queues: overload::Queues,
     identities: Arc<Identities>,
     keys: Keys,
     remotes: Remotes,
@@ -336,6 +339,7 @@ impl Gateway {
             }),
             authorizer,
             limits,
+            queues: overload::Queues::new(&metrics),
             tasks: Arc::new(engine.tasks().clone()),
             engine,
             identities,

@@ -51,6 +51,7 @@ use crate::minio;
 use crate::non_s3_paths::{NonS3Endpoint, is_health_path};
 use crate::ops::{self, OperationContext, SettingMode, post_object};
 use crate::origin::RequestOrigin;
+use crate::overload::run_in_turn;
 use crate::proxies::ConnectionSource;
 use crate::query_api::{QueryFailure, is_query_request, presumed_service};
 use crate::rate_limit::RateClass;
@@ -102,10 +103,12 @@ impl RequestPayload {
     ) -> Result<Response<ResponseBody>, ApiError> {
         let gateway = context.gateway;
         gateway.admit_upload(context, self.body_mut()).await?;
-        let response = match self {
-            Self::Body(body) => ops::dispatch(context, body).await?,
-            Self::Form(form) => Box::pin(post_object::serve(context, *form)).await?,
+        let turn = gateway.take_turn(context, Some(self.body_mut())).await?;
+        let operation = match self {
+            Self::Body(body) => ops::dispatch(context, body),
+            Self::Form(form) => post_object::serve(context, *form).boxed(),
         };
+        let response = run_in_turn(turn, operation).await?;
         let len = response.body().size_hint().lower();
         gateway.admit_listing(context, len).await?;
         Ok(response)
@@ -498,13 +501,15 @@ fn error_context<'a>(format: &'a ErrorFormat, request_id: &'a str) -> ErrorConte
 
 /// Notes an error for the logs of requests, and logs server errors.
 /// `NotImplemented` and exceeded rates have a 5xx status, but are the client's mistakes.
-/// Injected errors are not logged either, because their fault rule has already logged them.
+/// Injected errors are not logged either, because their fault rule has already logged them, and an overload is logged
+/// only at its start.
 pub(crate) fn log_error(error: &ApiError) {
     note::error(error);
     let code = error.code();
     let is_client_fault =
         code == Code::NotImplemented || error.reason == Some(UnavailableReason::RateLimit);
-    if code.status().is_server_error() && !is_client_fault && !error.is_injected {
+    let is_logged = error.is_injected || error.reason == Some(UnavailableReason::Overload);
+    if code.status().is_server_error() && !is_client_fault && !is_logged {
         let cause = error.cause.as_deref().unwrap_or("");
         let reason = error.reason.map(UnavailableReason::name);
         tracing::warn!(

@@ -27,6 +27,7 @@ use crate::Gateway;
 use crate::authorize::BucketAccess;
 use crate::faults::Disconnect;
 use crate::listen::ConnectionUse;
+use crate::overload::Progress;
 use crate::proxies::ConnectionSource;
 use crate::rate_limit::is_retry;
 use crate::request_body::RequestBody;
@@ -144,6 +145,22 @@ pub(crate) fn claim_connection() -> Option<Arc<ConnectionUse>> {
             Some(connection)
         })
         .ok()?
+}
+
+/// Returns the measurements of the current request so far; zeros outside a request.
+pub(crate) fn progress() -> Progress {
+    let measure = |current: &Arc<Recording>| {
+        let (facts, _) = current.timed_facts();
+        let timing = &facts.record.timing;
+        // The time of deciding includes the calls of a provider of keys.
+        let store_us = timing.phases.server_us() - timing.phases.deciding_us;
+        Progress {
+            store_time: Duration::from_micros(store_us),
+            received_len: facts.record.received_bytes,
+            has_left_out_disk: timing.slowest_disk.is_some_and(|disk| disk.is_left_out),
+        }
+    };
+    CURRENT.try_with(measure).unwrap_or_default()
 }
 
 /// Makes the current request also current for `work`, which another task polls.

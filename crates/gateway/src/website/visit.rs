@@ -4,6 +4,7 @@
 //! the current rules.
 
 use std::borrow::Cow;
+use std::pin::pin;
 
 use cairn_s3::code::Code;
 use cairn_s3::query::Query;
@@ -18,6 +19,7 @@ use http::request::Parts;
 use super::built_in_page;
 use crate::api_error::ApiError;
 use crate::ops::{OperationContext, OperationResult, get_object};
+use crate::overload::run_in_turn;
 use crate::pipeline::log_error;
 use crate::request_log::note;
 use crate::response_body::ResponseBody;
@@ -165,13 +167,14 @@ impl Visit<'_> {
             tenant: None,
             query: Query::default(),
         };
-        get_object::serve(OperationContext {
+        let context = OperationContext {
             parts,
             route,
             ..self.context
-        })
-        .await
-        .map_err(|mut error| {
+        };
+        let turn = context.gateway.take_turn(context, None).await?;
+        let page = run_in_turn(turn, pin!(get_object::serve(context))).await;
+        page.map_err(|mut error| {
             if error.code() == Code::AccessDenied && self.is_public(route) {
                 error = Code::NoSuchKey.into();
             } else if error.code() == Code::AccessDenied {
