@@ -10,6 +10,7 @@ use cairn_s3::output::{DeleteObjectsOutput, DeletedEntry};
 use cairn_s3::xml::delete_objects::{DeleteLine, parse_delete};
 use cairn_types::namespace::data::{DeleteTarget, Deleted, ETagCondition};
 use cairn_types::namespace::root::BucketEntry;
+use cairn_types::outcome::Outcome;
 
 use super::delete_object::check_outcome;
 use super::{OperationContext, OperationResult, with_index};
@@ -21,7 +22,11 @@ use crate::local_call::is_local;
 use crate::request_body::RequestBody;
 use crate::request_log::note;
 
-/// Deletes up to 1,000 objects and versions in one commit, and returns the result of each.
+/// Maximum number of deletions in one commit. If each needs a seek of a hard disk, the commit takes about a second,
+/// which is far from the timeout of the metadata.
+const COMMIT_LEN_MAX: usize = 100;
+
+/// Deletes up to 1,000 objects and versions, and returns the result of each.
 pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let access = context.bucket_access()?;
     access.precheck_bulk_action(context.action()).await?;
@@ -43,21 +48,40 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     note::deleting(targets);
     let keys: Vec<_> = targets.iter().map(|target| &target.key).collect();
     access.adopt(&keys).await?;
-    let (index, outcomes) = if targets.is_empty() {
-        (0, Vec::new())
-    } else {
-        let delete = |engine: Engine, bucket: Arc<BucketEntry>| async move {
-            Ok(engine.delete(&bucket, targets).await?)
-        };
-        let deleted = access.retry_on_settings_change(delete).await?;
-        (deleted.index, deleted.value)
-    };
+    let (index, outcomes) = delete(access, targets).await?;
     let output = DeleteObjectsOutput {
         quiet: input.quiet,
         entries: results(entries, outcomes, access.compatibility()),
     };
     note::deleted(&output.entries);
     Ok(with_index(index, output.to_response()))
+}
+
+/// Commits the deletions in order. Returns the log index of the last commit, and the outcome of each deletion.
+async fn delete(
+    access: &BucketAccess,
+    targets: &[DeleteTarget],
+) -> Result<(u64, Vec<Deleted>), ApiError> {
+    let mut index = 0;
+    let mut outcomes = Vec::with_capacity(targets.len());
+    for targets in targets.chunks(COMMIT_LEN_MAX) {
+        let commit = |engine: Engine, bucket: Arc<BucketEntry>| async move {
+            Ok(engine.delete(&bucket, targets).await?)
+        };
+        match access.retry_on_settings_change(commit).await {
+            Ok(deleted) => {
+                index = deleted.index;
+                outcomes.extend(deleted.value);
+            }
+            Err(error) if outcomes.is_empty() => return Err(error),
+            // The earlier commits have taken effect.
+            Err(error) => {
+                let outcome = Outcome::Unknown;
+                return Err(ApiError { outcome, ..error });
+            }
+        }
+    }
+    Ok((index, outcomes))
 }
 
 /// Counts each deletion after the first as a request, except for the operator's commands.
@@ -163,5 +187,42 @@ fn failed(line: DeleteLine, error: cairn_s3::error::S3Error) -> DeletedEntry {
         key: line.key,
         version: line.version,
         error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_runtime::SystemClock;
+    use cairn_s3_client::{Object, Request};
+    use http::Method;
+
+    use super::*;
+    use crate::local_call::Caller;
+    use crate::test_gateway;
+
+    #[tokio::test]
+    async fn long_request_takes_several_commits() {
+        let directory = tempfile::tempdir().unwrap();
+        let gateway = test_gateway::with_store(&SystemClock::shared(), directory.path()).await;
+        let client = Arc::new(gateway).client(Caller::Root);
+        let create = Request::bucket(Method::PUT, "main");
+        client.send(create).await.unwrap();
+        let keys: Vec<String> = (0..=2 * COMMIT_LEN_MAX).map(|n| n.to_string()).collect();
+        let stored = ["0", "100", "200"].map(|key| Object::new("main", key));
+        let mut index = 0;
+        for object in stored {
+            let response = client.send(object.put()).await.unwrap();
+            index = response.header("x-cairn-index").unwrap().parse().unwrap();
+        }
+
+        let entries = keys.iter().map(|key| (key.as_str(), None));
+        let request = Request::delete_objects("main", entries);
+        let response = client.send(request).await.unwrap();
+
+        let last_index: u64 = response.header("x-cairn-index").unwrap().parse().unwrap();
+        assert_eq!(last_index, index + 3);
+        for object in stored {
+            assert!(client.send(object.head()).await.is_err());
+        }
     }
 }

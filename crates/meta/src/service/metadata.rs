@@ -5,6 +5,7 @@ mod feeds;
 mod identities;
 mod permissions;
 mod queries;
+mod rehearsal;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -139,6 +140,9 @@ impl Meta for MetadataService {
         }
         if request.mutation.min_apply_version() > self.node.apply_version() && group.is_leader() {
             Box::pin(self.refresh_apply_version()).await?;
+        }
+        if rehearsal::is_needed(&request.mutation) {
+            Box::pin(rehearsal::run(&self.node, &group, request.clone())).await;
         }
         let Some(_admission) = space::admit(&self.node, &group, &request.mutation, len) else {
             return no_room(&group, message.is_unapplied).map(Response::new);

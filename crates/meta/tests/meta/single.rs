@@ -5,14 +5,15 @@ use std::time::Duration;
 use cairn_meta::{DatabaseError, GenesisError, OpenError};
 use cairn_rpc::status::{leader, outcome};
 use cairn_types::id::{ClusterId, Epoch};
+use cairn_types::namespace::data::Deleted;
 use cairn_types::namespace::{
     DataMutation, DataReply, Query, Refusal, Reply, RootQuery, RootView, View,
 };
 use cairn_types::outcome::Outcome;
 
 use crate::harness::{
-    BUCKET, CLUSTER, DATA, Net, Running, Stopwatch, config, data, get, members, mutate, now, put,
-    put_request, query, single,
+    BUCKET, CLUSTER, DATA, Net, Running, Stopwatch, config, data, get, key, members, mutate, now,
+    put, put_request, query, single,
 };
 
 #[tokio::test]
@@ -60,6 +61,33 @@ async fn retried_request_is_applied_once() {
     old.id_created_at = cairn_types::time::Timestamp::from_millis(now().as_millis() - 3_600_000);
     let (_, refused) = mutate(&mut client, DATA, &old).await.unwrap();
     assert!(matches!(refused, Err(Refusal::RequestTooOld { .. })));
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn long_deletion_reads_its_rows_before_the_log_and_takes_effect_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single(dir.path()).await;
+    let mut client = node.client();
+    let names: Vec<String> = (0..20).map(|n| format!("key-{n}")).collect();
+    for name in &names {
+        put(&mut client, name, "content").await.unwrap();
+    }
+    // Reads inside the log are not counted.
+    let gets_before = node.count("cairn_meta_gets_total");
+
+    let deletion = data(DataMutation::DeleteObjects {
+        bucket: BUCKET,
+        targets: names.iter().map(|name| key(name).into()).collect(),
+    });
+    let (_, reply) = mutate(&mut client, DATA, &deletion).await.unwrap();
+
+    assert!(node.count("cairn_meta_gets_total") >= gets_before + 2 * 20);
+    let Ok(Reply::Data(DataReply::Deleted(outcomes))) = reply else {
+        panic!("{reply:?}");
+    };
+    let is_removed = |outcome: &&Deleted| matches!(outcome, Deleted::Removed { .. });
+    assert_eq!(outcomes.iter().filter(is_removed).count(), 20);
     node.stop().await;
 }
 
