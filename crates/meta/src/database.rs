@@ -15,6 +15,7 @@ mod deleted_rows;
 mod inventory;
 mod options;
 mod resources;
+mod stalls;
 mod table_files;
 
 use std::collections::BTreeSet;
@@ -41,6 +42,7 @@ pub(crate) use compaction::{Family, Usage, ValueFile};
 pub(crate) use deleted_rows::{Hint, MANY_DELETED_ROWS, count_deleted_rows};
 pub(crate) use options::CompactionMode;
 pub use resources::Resources;
+pub(crate) use stalls::WriteStalls;
 pub(crate) use table_files::TableDraft;
 
 /// RocksDB handle with column families that are created and dropped at run time.

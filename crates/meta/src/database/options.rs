@@ -15,6 +15,10 @@ const MIN_BLOB_LEN: u64 = 1024;
 /// Length of a block of a partitioned index or filter, in bytes.
 const METADATA_BLOCK_LEN: usize = 4096;
 
+/// Number of files in level 0 at which writes stop. They slow down from 20 files on, and the further the more
+/// compactions fall behind, so that only a disk that hardly works reaches this number.
+const STOPPING_FILES: i32 = 100;
+
 /// Name of the RocksDB option that sets which fraction of the value files compactions rewrite, starting with
 /// the oldest.
 pub(super) const VALUE_AGE_CUTOFF: &str = "blob_garbage_collection_age_cutoff";
@@ -102,7 +106,11 @@ impl Tuning {
             .get_options_from_string(compaction.join(";"))
             .expect("RocksDB supports these options");
         options.set_write_buffer_size(self.buffers_len(1));
-        options.set_max_write_buffer_number(3);
+        // If flushes or compactions fall behind, RocksDB slows all writes down, and at a second threshold stops them.
+        // With fewer than four buffers, it would skip the first step for flushes.
+        options.set_max_write_buffer_number(4);
+        options.set_level_zero_stop_writes_trigger(STOPPING_FILES);
+        options.set_hard_pending_compaction_bytes_limit(0);
         if name.starts_with("group-") {
             if self.is_on_large_disk {
                 // Each level has ten times the bytes of the one above it, in five times as many files.

@@ -8,7 +8,7 @@ use cairn_runtime::{Metrics, Mutex, Tasks, threads};
 
 use super::reclaim::reclaim;
 use super::sweep::Sweeper;
-use crate::database::{AccessError, Database};
+use crate::database::{AccessError, Database, WriteStalls};
 use crate::node::Node;
 use crate::service::{DiskStatus, RowSpace};
 
@@ -30,17 +30,21 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, metrics: &Metrics) {
     tasks.spawn_essential("meta reclaim", reclaim_forever(Arc::clone(node)));
 }
 
-/// States of the metadata's disk that were logged last.
+/// States of the metadata's disk that were published last.
 #[derive(Default)]
 struct PublishedSpace {
     was_full: bool,
     was_crowded: bool,
+    stalls: WriteStalls,
 }
 
 impl PublishedSpace {
     /// Sets the gauges to the last measurement, and logs changes of the state.
-    fn update(&mut self, node: &Node, metrics: &Metrics) {
+    fn update(&mut self, node: &Node, stalls: Option<WriteStalls>, metrics: &Metrics) {
         let label = node.id().to_string();
+        let earlier = self.stalls;
+        self.stalls = stalls.unwrap_or(earlier);
+        self.stalls.publish(earlier, &label, metrics);
         let disk = node.space().status();
         let rows = disk.rows.unwrap_or_default();
         for (name, value) in [
@@ -71,7 +75,7 @@ impl PublishedSpace {
 
 async fn measure_forever(node: Arc<Node>, metrics: Metrics) {
     let mut published = PublishedSpace::default();
-    published.update(&node, &metrics);
+    published.update(&node, None, &metrics);
     let job = Job::new(
         "measure the metadata",
         Interval::Beat(MEASURE_INTERVAL),
@@ -87,12 +91,13 @@ async fn measure_forever(node: Arc<Node>, metrics: Metrics) {
                     database.space().set_usage(database.usage()?);
                     database.space().measure();
                     database.space().adjust_ballast();
-                    Ok(())
+                    database.write_stalls()
                 };
                 let measured = on_database(node, measure).await;
                 node.space()
                     .record_crowding(is_peer_crowded(node), node.clock().monotonic());
-                published.update(node, metrics);
+                let stalls = measured.as_ref().ok().copied().flatten();
+                published.update(node, stalls, metrics);
                 measured?;
                 Ok(Outcome::Done)
             })
@@ -198,17 +203,17 @@ async fn reclaim_forever(node: Arc<Node>) {
 
 /// Runs blocking work on the database, unless the node has no groups. If the caller is dropped, the work
 /// continues until the database stops its background work.
-async fn on_database(
+async fn on_database<T: Send + 'static>(
     node: &Node,
-    work: impl FnOnce(&Database) -> Result<(), AccessError> + Send + 'static,
-) -> Result<(), AccessError> {
+    work: impl FnOnce(&Database) -> Result<T, AccessError> + Send + 'static,
+) -> Result<Option<T>, AccessError> {
     let Some(database) = node.root().map(|root| Arc::clone(root.tables().database())) else {
-        return Ok(());
+        return Ok(None);
     };
     match threads::spawn_blocking(move || work(&database)).await {
-        Ok(result) => result,
+        Ok(result) => result.map(Some),
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
         // The runtime is shutting down.
-        Err(_) => Ok(()),
+        Err(_) => Ok(None),
     }
 }
