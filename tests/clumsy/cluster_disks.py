@@ -1,4 +1,4 @@
-"""The disks and zones of a cluster: pulled and added disks, the hint at a better profile, and the claims on both.
+"""The disks and zones of a cluster: pulled, hung and added disks, the hint at a better profile, and the claims on both.
 
 Importing this module adds its actions and claims to those of `cluster`.
 """
@@ -11,6 +11,9 @@ from play import AREAS, RECOVERY_SECONDS, Claim
 from shell import last_lines
 from status import Status
 from violation import Violation
+
+# Time in which the status must name a disk that hangs.
+HANG_NOTICE_SECONDS = 30
 
 
 def must(operator: ClusterOperator, *arguments: str) -> None:
@@ -60,6 +63,31 @@ def pull_a_disk(operator: ClusterOperator) -> None:
         lambda report: report.reports(kinds, path) or report.reports(UNREACHABLE, node),
         pull(operator, [disk]),
     )
+
+
+def survived_disks(status: Status) -> int:
+    return status.field("survives", "storage_disks") or status.field("survives", "disks") or 0
+
+
+@action(1, AREAS, when=lambda operator: not operator.mistakes)
+def let_a_disk_hang(operator: ClusterOperator) -> None:
+    """Without root, only a pipe in place of the label can hang a disk. The node reads its label every few seconds."""
+    node, path = operator.random.choice(disks_in_service(operator))
+    most = max(survived_disks(operator.status()) - 1, 0)
+
+    def is_counted_out(status: Status) -> bool:
+        messages = (finding["message"] for finding in status.findings if not finding["warning"])
+        is_named = any("hangs" in message and node in message and path in message for message in messages)
+        return is_named and not status.is_healthy and survived_disks(status) <= most
+
+    operator.shell.run(f"ln {path}/label {path}.label; mkfifo {path}.pipe; mv {path}.pipe {path}/label")
+    operator.expect(is_counted_out, "unnoticed", f"{path} hangs", HANG_NOTICE_SECONDS)
+    operator.write()
+    if difference := operator.model.compare(operator.client()):
+        raise Violation("acknowledged", f"while {path} hangs, {difference.description}")
+    # The waiting read gets the label's contents, and the disk must return without a restart.
+    operator.shell.run(f"exec 3<>{path}/label; mv {path}.label {path}/label; cat {path}/label >&3")
+    operator.recover()
 
 
 @action(3, AREAS, when=may_get_second_disks)
