@@ -298,7 +298,7 @@ async fn restarts_read_no_segment_and_checks_do_not_visit_all() {
 }
 
 #[tokio::test]
-async fn probes_take_three_accesses_of_a_hard_disk_in_fifteen_seconds() {
+async fn probes_take_thirteen_accesses_of_a_hard_disk_in_fifteen_seconds() {
     let (_home, disk) = new_disk();
     disk.replace_file(label::FILE_NAME, &label().encode())
         .unwrap();
@@ -313,7 +313,8 @@ async fn probes_take_three_accesses_of_a_hard_disk_in_fifteen_seconds() {
         store.shards.check().await.unwrap();
     }
     let cost = disk.take_cost();
-    assert_eq!(cost.seeks + cost.syncs, 20 + 4 * 3);
+    // A probe has six writes, each with its sync, and one read.
+    assert_eq!(cost.seeks + cost.syncs, 20 + 4 * 13);
 }
 
 #[tokio::test]
