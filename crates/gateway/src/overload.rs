@@ -11,6 +11,7 @@
 
 mod backlog;
 mod limit;
+mod meter;
 mod queues;
 #[cfg(test)]
 mod tests;
@@ -21,7 +22,8 @@ use http::header::EXPECT;
 use http_body::Body;
 use http_body_util::BodyExt;
 
-pub(crate) use self::queues::{Progress, Queues};
+pub(crate) use self::meter::Progress;
+pub(crate) use self::queues::Queues;
 use self::queues::{QueueKey, Turn};
 use crate::Gateway;
 use crate::api_error::ApiError;

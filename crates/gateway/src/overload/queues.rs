@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout};
 
 use super::backlog::{Backlog, Waiting};
 use super::limit::Limit;
+use super::meter::{Meter, Progress};
 use crate::api_error::ApiError;
 
 /// Floors of the limits for small and for large bodies. Up to this concurrency, a request never waits, also while an
@@ -51,17 +52,6 @@ pub(super) struct QueueKey {
     pub(super) bucket: BucketId,
     pub(super) operation: Operation,
     pub(super) is_large: bool,
-}
-
-/// Measurements of a request so far.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Progress {
-    /// Time that the store has taken, without the waits for the client and for other servers.
-    pub(crate) store_time: Duration,
-    /// Received bytes of the body.
-    pub(crate) received_len: u64,
-    /// Whether the request has gone on without a late disk, so that its time does not reflect the load.
-    pub(crate) has_left_out_disk: bool,
 }
 
 /// All queues of a gateway. Clones share them.
@@ -188,34 +178,32 @@ impl Turn {
         mut operation: impl Future<Output = Result<T, ApiError>> + Unpin,
         progress: impl Fn() -> Progress,
     ) -> Result<T, ApiError> {
-        let earlier_time = progress().store_time;
-        let mut checked_time = earlier_time;
+        let mut meter = Meter::start(progress());
         let mut interval = FIRST_CHECK_INTERVAL;
         loop {
             if let Ok(result) = timeout(interval, &mut operation).await {
                 // The time of a failure is that of a timeout, or of a part that is down.
                 if !matches!(&result, Err(error) if error.code().status().is_server_error()) {
-                    self.finish(progress(), earlier_time);
+                    self.finish(meter.total(progress()));
                 }
                 return result;
             }
             let current = progress();
             if current.received_len > TURN_LEN_MAX {
-                self.finish(current, earlier_time);
+                self.finish(meter.total(current));
                 return operation.await;
             }
-            self.set_counted(current.store_time >= checked_time + interval / 4);
-            checked_time = current.store_time;
+            self.set_counted(meter.check(current, interval));
             interval = (interval * 2).min(CHECK_INTERVAL_MAX);
         }
     }
 
-    /// Ends the turn of a request that had taken `earlier_time` before it.
-    fn finish(mut self, progress: Progress, earlier_time: Duration) {
+    /// Ends the turn with the measurements of its whole time.
+    fn finish(mut self, progress: Progress) {
         if progress.has_left_out_disk {
             return;
         }
-        let time = progress.store_time.saturating_sub(earlier_time);
+        let time = progress.store_time;
         let was_counted = std::mem::take(&mut self.is_counted);
         let has_overload_begun = self.queues.update(self.key, |queue, now| {
             let lateness = queue.limit.lateness(time, progress.received_len);

@@ -20,7 +20,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::backlog::WAIT_GRACE;
-use super::queues::{Progress, QueueKey, Queues, TOLERATED_LEN, TURN_LEN_MAX, TURN_TIMEOUT};
+use super::meter::Progress;
+use super::queues::{QueueKey, Queues, TOLERATED_LEN, TURN_LEN_MAX, TURN_TIMEOUT};
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::body_drain::DrainedBody;
 use crate::local_call::Caller;
