@@ -67,8 +67,10 @@ impl IndexError {
             Self::Damaged => true,
             Self::Stalled | Self::Lost => false,
             Self::Rocks(error) => {
-                let is_unreadable = is_io_error(error, "While pread")
-                    && IoFault::in_message(error.as_ref()) == Some(IoFault::BadBlock);
+                let is_read =
+                    is_io_error(error, "While pread") || is_io_error(error, "While reading");
+                let is_unreadable =
+                    is_read && IoFault::in_message(error.as_ref()) == Some(IoFault::BadBlock);
                 is_unreadable
                     || error.kind() == ErrorKind::Corruption
                     || is_io_error(error, "No such file or directory")

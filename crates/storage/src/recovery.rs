@@ -9,6 +9,8 @@
 //! - If a shard has several complete attempts, the one with the highest sequence number is used.
 //! - An incomplete attempt was never acknowledged, and its cells are garbage.
 //! - Bytes after the last record of a segment were never acknowledged and are cut off.
+//! - A segment with an unreadable block is never written again. The error may pass, and a write would have to read
+//!   the block.
 //!
 //! There is one exception for incomplete attempts. If the index was lost, an attempt may look incomplete only
 //! because one of its cells is damaged. Such an attempt becomes a shard with a missing cell if two conditions
@@ -358,11 +360,14 @@ impl<'a> Recovery<'a> {
             let summary = scan(disk, seed, range, |record| {
                 completed.extend(self.add_record(range, record));
             })?;
-            self.erase_torn_cells(number, &summary)?;
+            let is_readable = summary.unreadable == 0;
+            if is_readable {
+                self.erase_torn_cells(number, &summary)?;
+            }
             self.report.skipped_bytes += summary.skipped_bytes + (len - summary.end);
             if let Some(tail) = self.segments.get_mut(&number) {
-                tail.end = summary.end;
-                tail.sealed |= summary.sealed;
+                tail.end = if is_readable { summary.end } else { len };
+                tail.sealed |= summary.sealed || !is_readable;
             }
             for key in completed {
                 self.add_shard(key)?;

@@ -40,14 +40,16 @@ pub struct ScanRange {
 /// Result of a scan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScanSummary {
-    /// End of the last valid record. Anything after it was never acknowledged.
+    /// End of the last valid record. Anything after it was never acknowledged, unless it is unreadable.
     pub end: u64,
     /// Whether the segment ends with a seal.
     pub sealed: bool,
     /// Number of bytes between valid records. They come from damage, or from writes that a crash cut short.
     pub skipped_bytes: u64,
-    /// Offsets of the skipped cells that have a valid header, but data that is unreadable or does not match it.
+    /// Offsets of the skipped cells that have a valid header, but data that does not match it.
     pub torn_cells: Vec<u64>,
+    /// Number of blocks and cells that were skipped because they cannot be read.
+    pub unreadable: u32,
 }
 
 /// Valid record that the scan found.
@@ -101,7 +103,7 @@ pub fn scan_before(
         reads_medium: false,
         read_len: WINDOW_LEN,
         has_failed: false,
-        unreadable_until: 0,
+        unreadable_cell_end: None,
         start: 0,
         bytes: Vec::new(),
         torn_cells: Vec::new(),
@@ -111,23 +113,24 @@ pub fn scan_before(
         sealed: false,
         skipped_bytes: 0,
         torn_cells: Vec::new(),
+        unreadable: 0,
     };
     let mut at = range.from;
-    let mut unreadable = 0;
     while at + ALIGN <= len && at < limit {
         let (header, table) = match window.record_at(seed, range, at) {
             Ok(Some(found)) => found,
             Ok(None) => {
-                at = window.unreadable_until.max(at + ALIGN);
+                at += ALIGN;
                 continue;
             }
             Err(error) => {
-                unreadable += 1;
-                if !is_bad_block(&error) || unreadable > UNREADABLE_MAX {
+                summary.unreadable += 1;
+                if !is_bad_block(&error) || summary.unreadable > UNREADABLE_MAX {
                     return Err(error);
                 }
                 tracing::warn!(segment = range.segment, offset = at, %error, "skipped an unreadable block of a segment");
-                at = (at + 1).next_multiple_of(BLOCK_LEN);
+                let next_block = (at + 1).next_multiple_of(BLOCK_LEN);
+                at = window.unreadable_cell_end.take().unwrap_or(next_block);
                 continue;
             }
         };
@@ -179,8 +182,8 @@ struct Window<'a> {
     read_len: usize,
     /// Whether a read has met an unreadable block, which long reads would meet again and again.
     has_failed: bool,
-    /// End of the last cell whose data was unreadable. A search for records in it would meet the block again.
-    unreadable_until: u64,
+    /// End of the cell whose data has caused the last error. A search for records in it would meet the block again.
+    unreadable_cell_end: Option<u64>,
     start: u64,
     bytes: Vec<u8>,
     torn_cells: Vec<u64>,
@@ -222,17 +225,13 @@ impl Window<'_> {
 
     fn verify(&mut self, header: &Header, table: &[u8], at: u64) -> io::Result<bool> {
         let skip = header.data_start();
-        let bytes = match self.get(at, skip + header.data_len()) {
-            Err(error) if is_bad_block(&error) => {
-                tracing::warn!(segment = self.segment, offset = at, %error, "skipped an unreadable cell of a segment");
-                self.unreadable_until = at + header.record_len();
-                return Ok(false);
-            }
-            read => read?,
-        };
+        self.unreadable_cell_end = Some(at + header.record_len());
+        let bytes = self.get(at, skip + header.data_len())?;
         let data = bytes.get(skip..).unwrap_or_default();
         let checked = verify_frames(header.blob, header.stripe, header.shard, 0, data, table);
-        Ok(data.len() == header.data_len() && checked.is_ok())
+        let is_intact = data.len() == header.data_len() && checked.is_ok();
+        self.unreadable_cell_end = None;
+        Ok(is_intact)
     }
 
     /// Returns `len` bytes at `at`, or fewer at the end of the segment.

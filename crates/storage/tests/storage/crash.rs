@@ -458,8 +458,14 @@ async fn unreadable_block_costs_a_rebuilt_index_only_the_shard_on_it() {
             bad_block: Some(bad_block),
             ..Faults::default()
         });
-        let store = Store::open(found);
+        let store = Store::open(found.clone());
         assert_eq!(store.list().await.len(), 11, "{name}");
+        store.close();
+
+        // The error has passed, and nothing was overwritten or cut off meanwhile.
+        let again = found.power_cut(dir.path().join(format!("{name} again")), |_| 1);
+        let store = Store::open(Arc::new(again));
+        assert_eq!(store.list().await.len(), 12, "{name}");
         store.close();
     }
 }
