@@ -2,6 +2,7 @@
 
 import contextlib
 import fnmatch
+import os
 import time
 import traceback
 from collections.abc import Callable, Iterator, Sequence
@@ -242,6 +243,18 @@ def read_back(result: Result, histories: Sequence[History]) -> None:
     result.report(f"{sum(history.outcomes['ok'] for history in histories):,} acknowledged writes, none lost")
 
 
+@contextlib.contextmanager
+def on_own_processors[T](store: contextlib.AbstractContextManager[T]) -> Iterator[T]:
+    """Keeps one processor for the client, whose work in a flood would otherwise count as a loss of the store."""
+    first, *others = processors = os.sched_getaffinity(0)
+    with contextlib.ExitStack() as stack:
+        stack.callback(os.sched_setaffinity, 0, processors)
+        os.sched_setaffinity(0, others or processors)
+        started = stack.enter_context(store)
+        os.sched_setaffinity(0, [first])
+        yield started
+
+
 @dataclass(frozen=True)
 class FloodRow:
     """PUTs to one bucket at a multiple of the peak rate, while another bucket is timed."""
@@ -250,7 +263,7 @@ class FloodRow:
     layout: Layout
 
     def measure(self, run: Run, result: Result) -> None:
-        with stores.cairn(self.layout) as store:
+        with on_own_processors(stores.cairn(self.layout)) as store:
             flood, other = self.prepare(store.gateways)
             peak, rate, figures = self.flood(run, flood, other)
             run.fire(result.name)
@@ -271,7 +284,7 @@ class FloodRow:
                 store.keep_logs()
 
     def measure_minio(self, run: Run, result: Result, binary: Path) -> None:
-        with stores.minio(binary, self.layout) as store:
+        with on_own_processors(stores.minio(binary, self.layout)) as store:
             flood, other = self.prepare(store.gateways)
             peak, rate, figures = self.flood(run, flood, other)
         result.add_requests(figures, "MinIO: ")

@@ -74,7 +74,7 @@ impl Backlog {
         is_rejected
     }
 
-    fn is_overloaded(&self, now: Instant) -> bool {
+    pub(super) fn is_overloaded(&self, now: Instant) -> bool {
         self.overloaded_until.is_some_and(|until| now < until)
     }
 }

@@ -32,7 +32,7 @@ const TOLERATED_LEN_MIN: u32 = 16;
 /// to the minimums, so that a flood on many buckets is limited too.
 const WHOLE_SHARES: u32 = 4;
 
-/// Wait after which a request that was not rejected starts beyond the limit. If the store stands still, the request
+/// Wait after which a request starts beyond the limit, except in an overload. If the store stands still, the request
 /// then gets the error that names the cause, within the 60 s after which common clients give up.
 pub(super) const TURN_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -128,13 +128,21 @@ impl Queues {
         let (sender, receiver) = oneshot::channel();
         self.update(key, |queue, now| queue.waiting.push_back((now, sender)));
         let Ok(turn) = timeout(TURN_TIMEOUT, receiver).await else {
-            self.update(key, |queue, _| queue.running += 1);
-            return Ok(self.turn(key));
+            let is_taken = self.update(key, |queue, now| {
+                let is_taken = !queue.backlog.is_overloaded(now);
+                queue.running += u32::from(is_taken);
+                is_taken
+            });
+            return is_taken
+                .then(|| self.turn(key))
+                .ok_or_else(|| self.reject());
         };
-        turn.map_err(|_| {
-            self.0.rejections.inc();
-            ApiError::overloaded()
-        })
+        turn.map_err(|_| self.reject())
+    }
+
+    fn reject(&self) -> ApiError {
+        self.0.rejections.inc();
+        ApiError::overloaded()
     }
 
     /// Calls `change` with a queue and the time. Then starts or rejects waiting requests.
@@ -280,6 +288,9 @@ impl Queue {
     }
 
     /// Removes the oldest requests that have left, may start, or are rejected. Returns those that start.
+    ///
+    /// Rejects at most one, because thousands at once would occupy all threads for seconds. Each arrival calls this
+    /// twice, so the backlog still drains.
     fn advance(&mut self, now: Instant) -> Vec<oneshot::Sender<Turn>> {
         let mut started = Vec::new();
         while let Some((_, sender)) = self.waiting.front() {
@@ -288,9 +299,10 @@ impl Queue {
             } else if self.has_room() {
                 self.running += 1;
                 started.extend(self.waiting.pop_front().map(|(_, sender)| sender));
-            } else if self.backlog.reject(now, self.waiting(now)) {
-                self.waiting.pop_front();
             } else {
+                if self.backlog.reject(now, self.waiting(now)) {
+                    self.waiting.pop_front();
+                }
                 break;
             }
         }
