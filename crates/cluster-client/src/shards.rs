@@ -45,7 +45,7 @@ pub use disks::{
 };
 pub use error::{ShardError, ShardErrorKind};
 pub use hangs::{HUNG_GRACE, LATE_GRACE, hang_reason, mark_hung};
-use health::{KnownDisks, Writability};
+use health::KnownDisks;
 pub use reader::{FrameCheck, FrameStream, Frames, RequestedFrames, ShardList};
 pub use repair::{
     BATCH_LEN_MAX, BATCH_SHARDS_MAX, Rebuild, Rebuilt, RequestedCell, RootedShard,
@@ -92,6 +92,8 @@ pub struct DiskSummary {
     pub latency: Option<DiskLatency>,
     /// Age of the oldest operation that has not returned.
     pub delay: Duration,
+    /// Longest `delay` of the last 10 to 20 s.
+    pub peak_delay: Duration,
     /// Whether the disk is out of service because it hangs, or has yet to recover from a hang.
     pub is_hung: bool,
     /// Position and findings of the periodic verification of all frames.
@@ -136,7 +138,7 @@ pub struct NodeDescription {
     /// Disks that would fail together with another one of the node.
     pub shared_disks: Vec<SharedDisk>,
     /// Whether all disks are in service, and none is about to be late.
-    all_in_service: bool,
+    are_all_prompt: bool,
     /// Whether the node is about to stop, so that writes should avoid it.
     is_stopping: bool,
     /// Time for which removed shards stay readable.
@@ -180,8 +182,8 @@ impl ShardClient {
                 Job::new("find available disks", interval, NoGroups, DiskNeed::None).at_once();
             job.repeat((client, outages), |(client, outages), run| {
                 Box::pin(async move {
-                    let all_in_service = client.refresh_health(outages).await;
-                    if !all_in_service {
+                    let are_all_prompt = client.refresh_health(outages).await;
+                    if !are_all_prompt {
                         run.wait_next(Interval::Beat(health::UNAVAILABLE_REFRESH_INTERVAL));
                     } else if client.health.is_idle() {
                         run.wait_next(Interval::Beat(health::IDLE_REFRESH_INTERVAL));
@@ -213,26 +215,14 @@ impl ShardClient {
 
     /// Returns whether a write to the disk is likely to succeed: it is not known to be unavailable, out of
     /// service, late, full, read-only or on a node that is about to stop.
-    ///
-    /// A disk that was late counts again once it has been prompt for a while, or as soon as it is prompt if the
-    /// other disks are too few for a fallback group.
     pub fn is_writable(&self, disk: DiskId) -> bool {
-        match self.health.writability(disk) {
-            Writability::Well => true,
-            Writability::Recovering => !self.has_well_disks_in_two_places(),
-            Writability::Unwritable => false,
-        }
+        self.health.is_writable(disk)
     }
 
-    /// Whether two nodes have a well disk of the default class, or the only node with that class has two.
-    fn has_well_disks_in_two_places(&self) -> bool {
-        let layout = self.topology.current();
-        let disks = || layout.disks_of_class("");
-        let mut well = disks().filter(|disk| self.health.writability(disk.id) == Writability::Well);
-        well.next().is_some_and(|first| {
-            let is_single = disks().all(|disk| disk.node == first.node);
-            well.any(|other| is_single || other.node != first.node)
-        })
+    /// Returns whether the disk may well hang: it was late a short time ago, or another disk of its node has just
+    /// become so. Writes should go to it only if that improves their protection.
+    pub fn is_doubtful(&self, disk: DiskId) -> bool {
+        self.health.is_doubtful(disk)
     }
 
     /// Returns whether the disk is missing or out of service, rather than only late or full.
@@ -297,10 +287,9 @@ impl ShardClient {
         self.health.is_readable(disk)
     }
 
-    /// Returns whether the disk is late, or another disk of its node has just become so. Writes should then wait
-    /// less for it.
-    pub fn is_suspect(&self, disk: DiskId) -> bool {
-        self.health.is_suspect(disk)
+    /// Returns whether the disk is known to be late. Writes should then wait less for it.
+    pub fn is_late(&self, disk: DiskId) -> bool {
+        self.health.is_late(disk)
     }
 
     /// Records that a write left out the disk because it was late. Requests avoid the disk until its node has
@@ -482,7 +471,7 @@ impl ShardClient {
             let reply = stub.describe(request).await;
             let reply = reply.map_err(|status| ShardError::from_status(no_disk, &status))?;
             let reply = reply.into_inner();
-            let all_in_service = reply.disks.iter().all(|disk| {
+            let are_all_prompt = reply.disks.iter().all(|disk| {
                 disk.in_service && Duration::from_millis(disk.delay_ms.into()) < LATE_GRACE / 2
             });
             let unlabelled = reply.disks.iter().filter(|disk| disk.disk.is_empty());
@@ -499,7 +488,7 @@ impl ShardClient {
                 disks: labelled.map(disk_summary).collect::<Result<_, _>>()?,
                 unlabelled,
                 shared_disks: reply.shared_disks,
-                all_in_service,
+                are_all_prompt,
                 is_stopping: reply.is_stopping,
                 read_grace: Duration::from_millis(reply.read_grace_ms),
             })
@@ -586,12 +575,19 @@ impl ShardClient {
             }
             described.ok()
         });
-        let descriptions = futures::future::join_all(queries).await;
+        // A node that does not reply prolongs the round. Disks of other nodes must not stay avoided for that long.
+        let mut queries = std::pin::pin!(futures::future::join_all(queries));
+        let descriptions = loop {
+            match tokio::time::timeout(health::UNAVAILABLE_REFRESH_INTERVAL, &mut queries).await {
+                Ok(descriptions) => break descriptions,
+                Err(_) => self.recheck_unwritable().await,
+            }
+        };
         let disks = descriptions.iter().flatten().flat_map(|node| &node.disks);
         self.health.record_latencies(&disks.collect::<Vec<_>>());
         descriptions
             .iter()
-            .all(|node| node.as_ref().is_some_and(|node| node.all_in_service))
+            .all(|node| node.as_ref().is_some_and(|node| node.are_all_prompt))
     }
 
     /// Queries and records the state of a node's disks. Cancel safe.
@@ -667,6 +663,7 @@ fn disk_summary(message: DiskSummaryMessage) -> Result<DiskSummary, ShardError> 
         health_reason: message.health_reason,
         latency: message.latency.map(Into::into),
         delay: Duration::from_millis(message.delay_ms.into()),
+        peak_delay: Duration::from_millis(message.peak_delay_ms.into()),
         is_hung: message.is_hung,
         scrub: message.scrub.map_or_default(Into::into),
         path: message.path,

@@ -136,6 +136,8 @@ pub(crate) struct SharedEngine {
     pub(crate) spool: Arc<Spool>,
     pub(crate) fallback_creation: crate::fallback::FallbackCreation,
     pub(crate) rankings: Rankings,
+    /// For states that the disks do not have yet, so that these do not displace `rankings`.
+    pub(crate) trial_rankings: Rankings,
     /// Notified when a write fails for a reason that may affect all writes.
     pub(crate) write_failed: tokio::sync::Notify,
     pub(crate) meta: MetaClient,
@@ -189,6 +191,7 @@ impl Engine {
                 spool: Spool::new(config.spool_directory.clone(), spooled),
                 fallback_creation: crate::fallback::FallbackCreation::default(),
                 rankings: Rankings::default(),
+                trial_rankings: Rankings::default(),
                 write_failed: tokio::sync::Notify::new(),
                 meta,
                 abandoned,

@@ -96,7 +96,13 @@ pub(crate) fn has_placement_without(
         avoided,
     };
     let layout = shared.topology.current();
-    match choose(&layout, class, &disks, &shared.rankings, random::below) {
+    match choose(
+        &layout,
+        class,
+        &disks,
+        &shared.trial_rankings,
+        random::below,
+    ) {
         Ok(Choice::Placement(placement)) => has_quorum(&placement, &disks),
         Ok(Choice::Fallback(_)) => true,
         Err(_) => false,
@@ -118,6 +124,10 @@ struct OtherDisks<'a> {
 impl DiskStates for OtherDisks<'_> {
     fn is_writable(&self, disk: DiskId) -> bool {
         !self.avoided.contains(&disk) && self.shards.is_writable(disk)
+    }
+
+    fn is_doubtful(&self, disk: DiskId) -> bool {
+        self.shards.is_doubtful(disk)
     }
 
     fn is_slow(&self, disk: DiskId) -> bool {

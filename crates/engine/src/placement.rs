@@ -81,6 +81,7 @@ pub(crate) enum NoPlacement {
 /// Last known state of disks.
 pub(crate) trait DiskStates {
     fn is_writable(&self, disk: DiskId) -> bool;
+    fn is_doubtful(&self, disk: DiskId) -> bool;
     fn is_slow(&self, disk: DiskId) -> bool;
     fn is_away(&self, disk: DiskId) -> bool;
     fn available_bytes(&self, disk: DiskId) -> Option<u64>;
@@ -94,6 +95,10 @@ impl DiskStates for cairn_cluster_client::ShardClient {
 
     fn available_bytes(&self, disk: DiskId) -> Option<u64> {
         self.available_bytes(disk)
+    }
+
+    fn is_doubtful(&self, disk: DiskId) -> bool {
+        self.is_doubtful(disk)
     }
 
     fn is_slow(&self, disk: DiskId) -> bool {
@@ -226,6 +231,7 @@ fn placement(
         // If too few members are live for a write quorum, the write tries every disk, in case the known
         // states are outdated.
         unavailable: leaving_out(Impairment::Slow)
+            .or_else(|| leaving_out(Impairment::Doubtful))
             .or_else(|| leaving_out(Impairment::Unwritable))
             .unwrap_or_else(|| vec![false; group.members.len()]),
         spare_shards: quorum - pool.profile.k(),
@@ -291,6 +297,10 @@ mod tests {
 
         fn available_bytes(&self, disk: DiskId) -> Option<u64> {
             self.space.get(&disk.get()).map(|space| space.1)
+        }
+
+        fn is_doubtful(&self, _: DiskId) -> bool {
+            false
         }
 
         fn is_slow(&self, disk: DiskId) -> bool {

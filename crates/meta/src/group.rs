@@ -21,10 +21,12 @@ use cairn_types::cluster::ReplicaState;
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::{Command, Refusal, Reply};
 use cairn_types::outcome::Outcome;
+use futures::FutureExt;
 use openraft::async_runtime::WatchReceiver;
 use openraft::error::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::{BasicNode, Instant, LogIdOptionExt, ReadPolicy, ServerState};
 use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::task::coop::unconstrained;
 
 use self::abstention::Abstention;
 use self::dormancy::Dormancy;
@@ -231,7 +233,7 @@ impl Group {
 
     /// Sends a heartbeat to the other members if this node is the leader, unless `quorum_loss` has paused
     /// heartbeats. Does not wait for the responses.
-    pub(crate) async fn send_heartbeat(&self) {
+    pub(crate) fn send_heartbeat(&self) {
         let is_leader = self.is_leader();
         // Groups with up to three voters never need to pause heartbeats. There, a leader without a majority
         // reaches no other voter, so its heartbeats cannot block an election.
@@ -240,8 +242,8 @@ impl Group {
         self.quorum_loss
             .record(is_lost, self.clock.monotonic(), self.election_max);
         if is_leader && !self.quorum_loss.is_paused() {
-            // Fails only if the group has stopped, and a stopped group must not send heartbeats.
-            let _ = self.raft.trigger().heartbeat().await;
+            // Fails if the group has stopped. Does not wait if Raft's queue is full, as it is while the disk hangs.
+            let _ = unconstrained(self.raft.trigger().heartbeat()).now_or_never();
         }
     }
 

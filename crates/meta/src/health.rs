@@ -4,7 +4,7 @@
 //!
 //! - The delay of its disk is compared with the longest delays that its peers have had lately.
 //! - The delay of the calls from a peer is compared with that of the calls to the same peer, and the other way round,
-//!   and with the slowest response lately. Most peers must agree, and at least two, because one broken link does not
+//!   and with the slowest responses lately. Most peers that report must agree, and at least two, because one broken link does not
 //!   show which end is at fault.
 //!
 //! So neither a load that slows all nodes nor a node that is down makes any node ill. `group::abstention` acts on
@@ -13,7 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cairn_runtime::illness::{Change, Condition, HUNG_TIMEOUT, Operations, is_late};
+use cairn_runtime::illness::{Change, Condition, HUNG_TIMEOUT, Operations, Peak, is_late};
 use cairn_runtime::{Mutex, SharedClock, millis};
 
 use crate::service::{IllNode, Illness, NodeHealth};
@@ -23,9 +23,6 @@ const DISK_GRACE: Duration = Duration::from_secs(2);
 
 /// Shortest delay at which calls are late. It is lower, because two node heartbeats pass before the delay is known.
 const CALL_GRACE: Duration = Duration::from_millis(1_500);
-
-/// Time for which the longest delay of the disk or of a response counts, at least.
-const PEAK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Time between two checks from which the process is taken to have been paused. Delays then count from its return.
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -55,20 +52,12 @@ struct HealthState {
     /// End of the last pause of the process.
     running_since: Duration,
     disk_peak: Peak,
-    /// Of the node heartbeats that got a response.
-    response_peak: Peak,
+    /// Of the node heartbeats that got a response while this node was well, by peer.
+    response_peaks: BTreeMap<u64, Peak>,
     leaderless_groups: Vec<u32>,
     /// Start of the first node heartbeat to each peer since its last response to any call.
     unanswered_since: BTreeMap<u64, Duration>,
     reports: BTreeMap<u64, PeerReport>,
-}
-
-/// Longest delay of the last one to two `PEAK_INTERVAL`s.
-#[derive(Default)]
-struct Peak {
-    earlier: Duration,
-    latest: Duration,
-    latest_since: Duration,
 }
 
 struct PeerReport {
@@ -86,7 +75,7 @@ impl Health {
             ..HealthState::default()
         };
         Self {
-            disk: Operations::new(clock.clone()),
+            disk: Operations::new(&clock),
             clock,
             has_network,
             disk_grace: DISK_GRACE.max(election_max * 5 / 2),
@@ -141,10 +130,15 @@ impl Health {
         self.state.lock().unanswered_since.remove(&peer);
     }
 
-    /// Records the time after which a node heartbeat got its response.
-    pub(crate) fn record_latency(&self, latency: Duration) {
+    /// Records the time after which a node heartbeat got the response of a peer.
+    pub(crate) fn record_latency(&self, peer: u64, latency: Duration) {
         let now = self.clock.monotonic();
-        self.state.lock().response_peak.record(latency, now);
+        let mut state = self.state.lock();
+        // The calls that a block has held up would hide the next block.
+        if !state.condition.is_ill() {
+            let peak = state.response_peaks.entry(peer).or_default();
+            peak.record(latency, now);
+        }
     }
 
     /// Records the report in a peer's request or response.
@@ -230,9 +224,13 @@ impl Health {
             .retain(|peer, _| peers.contains(peer));
         let disk_delay = disk_delay.min(now.saturating_sub(state.running_since));
         state.disk_peak.record(disk_delay, now);
-        state.response_peak.record(Duration::ZERO, now);
+        state.response_peaks.retain(|peer, _| peers.contains(peer));
+        for peer in peers {
+            let peak = state.response_peaks.entry(*peer).or_default();
+            peak.record(Duration::ZERO, now);
+        }
 
-        let cause = self.find_cause(&state, disk_delay, peers.len(), now);
+        let cause = self.find_cause(&state, disk_delay, now);
         let change = state.condition.record(now, cause.is_some());
         if let Some(cause) = cause {
             state.illness = cause;
@@ -247,19 +245,21 @@ impl Health {
         &self,
         state: &HealthState,
         disk_delay: Duration,
-        peer_count: usize,
         now: Duration,
     ) -> Option<Illness> {
         let reports = || self.current_reports(state, now);
-        let disks = reports().map(|(_, report)| Duration::from_millis(report.health.disk_delay_ms));
-        if is_late(disk_delay, self.disk_grace, disks) {
+        let well = reports().filter(|(_, report)| !report.is_ill());
+        let disks = well.map(|(_, report)| Duration::from_millis(report.health.disk_delay_ms));
+        let is_stuck = disk_delay >= self.disk_grace && state.condition.is_stuck(now, disk_delay);
+        if is_stuck || is_late(disk_delay, self.disk_grace, disks) {
             return Some(Illness::DiskHangs);
         }
         let is_blocked = |delay: Duration, opposite: Duration| {
+            let peaks = reports().filter_map(|(peer, _)| state.response_peaks.get(&peer));
             is_late(
                 delay,
                 self.call_grace,
-                [opposite.max(state.response_peak.get())],
+                peaks.map(|peak| peak.get().max(opposite)),
             )
         };
         let mut late_callers = 0;
@@ -272,7 +272,7 @@ impl Health {
             late_callers += usize::from(is_blocked(incoming, outgoing));
             late_receivers += usize::from(is_blocked(outgoing, incoming));
         }
-        let are_most = |count: usize| count >= 2 && count * 2 > peer_count;
+        let are_most = |count: usize| count >= 2 && count * 2 > reports().count();
         if are_most(late_callers) {
             Some(Illness::CannotBeCalled)
         } else {
@@ -304,20 +304,6 @@ impl HealthState {
     fn call_delay(&self, peer: u64, now: Duration) -> Duration {
         let since = self.unanswered_since.get(&peer);
         since.map_or(Duration::ZERO, |since| now.saturating_sub(*since))
-    }
-}
-
-impl Peak {
-    fn record(&mut self, delay: Duration, now: Duration) {
-        if now.saturating_sub(self.latest_since) >= PEAK_INTERVAL {
-            self.earlier = std::mem::take(&mut self.latest);
-            self.latest_since = now;
-        }
-        self.latest = self.latest.max(delay);
-    }
-
-    fn get(&self) -> Duration {
-        self.earlier.max(self.latest)
     }
 }
 

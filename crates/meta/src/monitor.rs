@@ -91,10 +91,8 @@ async fn check_peers(node: &Node, peers: &[MetaNode], failed: &mut BTreeMap<Node
 
 /// Whether a peer responds. It is called only if no recent response to a heartbeat shows that.
 async fn is_reachable(node: &Node, peer: NodeId) -> bool {
-    let groups = node.groups();
     let has_responded = node.health().is_reachable(peer.get())
-        || groups.iter().any(|group| group.responded_recently(peer));
-    drop(groups);
+        || (node.groups().iter()).any(|group| group.responded_recently(peer));
     has_responded || node.peers().identify(GroupId::ROOT, peer).await.is_some()
 }
 

@@ -72,8 +72,7 @@ impl NodeHeartbeats {
                 if check.dormant_for.is_some() {
                     dormant += 1;
                 } else {
-                    // A Raft task that waits for the disk has a full queue, and must not stop this timer.
-                    let _ = tokio::time::timeout(self.interval, group.send_heartbeat()).await;
+                    group.send_heartbeat();
                 }
                 if is_offer_due && let Some((position, members)) = check.offer {
                     for member in members {
@@ -134,7 +133,7 @@ async fn send(peers: Peers, member: u64, offers: Offers) {
             group.record_acceptance(member, sent_at.elapsed());
         } else {
             group.wake();
-            group.send_heartbeat().await;
+            group.send_heartbeat();
         }
     }
     // A late response still shows that the member can be called, and has its report.

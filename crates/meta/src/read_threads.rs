@@ -50,6 +50,11 @@ impl ReadThreads {
         run(&self.listings, read).await
     }
 
+    /// Whether a listing would start at once.
+    pub(crate) fn can_list(&self) -> bool {
+        self.listings.available_permits() > 0
+    }
+
     /// Runs a read of many rows that is not a listing.
     pub(crate) async fn look_up<T: Send + 'static>(
         &self,

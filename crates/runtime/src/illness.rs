@@ -3,12 +3,13 @@
 //! Heartbeats cannot show that, so the judgement rests on the work itself, in three steps:
 //!
 //! 1. [`Operations`] measures the part's *delay*: the age of its oldest operation that has not returned.
-//! 2. [`is_late`] compares that delay with those of the part's equals, so that a load which slows all of them
+//! 2. [`is_late`] compares that delay with the [`Peak`]s of the part's equals, so that a load which slows all of them
 //!    condemns none.
 //! 3. [`Condition`] turns the results into a state that does not flap.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::{Mutex, SharedClock};
@@ -27,9 +28,15 @@ const RECOVERY_MAX_GRACE: Duration = Duration::from_secs(160);
 /// Time after a recovery in which a new illness counts as a relapse.
 const RELAPSE_TIMEOUT: Duration = Duration::from_mins(5);
 
+/// Time for which a [`Peak`] keeps a delay, at least.
+const PEAK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Number of tables over which the threads are spread, so that they rarely share a lock.
+const TABLES: usize = 16;
+
 /// Running operations of one part. Clones share them.
 #[derive(Clone)]
-pub struct Operations(Arc<OperationTable>);
+pub struct Operations(Arc<[Arc<OperationTable>; TABLES]>);
 
 struct OperationTable {
     clock: SharedClock,
@@ -48,6 +55,15 @@ struct RunningOperations {
 pub struct Operation {
     table: Arc<OperationTable>,
     number: u64,
+}
+
+/// Longest delay of the last 10 to 20 s, which stands for a part among the equals of another. Its delay at one instant
+/// would not do: that is short at the start of each operation, however long they all take.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Peak {
+    earlier: Duration,
+    latest: Duration,
+    latest_since: Duration,
 }
 
 /// State of one part over time. All times are on the monotonic clock.
@@ -72,28 +88,39 @@ pub enum Change {
 
 impl Operations {
     /// Creates the record of a part without running operations.
-    pub fn new(clock: SharedClock) -> Self {
-        let running = Mutex::default();
-        Self(Arc::new(OperationTable { clock, running }))
+    pub fn new(clock: &SharedClock) -> Self {
+        Self(Arc::new(std::array::from_fn(|_| {
+            Arc::new(OperationTable {
+                clock: clock.clone(),
+                running: Mutex::default(),
+            })
+        })))
     }
 
     /// Records the start of an operation. Cost: one short lock here, and one at the end.
     pub fn begin(&self) -> Operation {
-        let start = self.0.clock.monotonic();
-        let mut running = self.0.running.lock();
+        static THREADS: AtomicUsize = AtomicUsize::new(0);
+        thread_local! {
+            static TABLE_INDEX: usize = THREADS.fetch_add(1, Ordering::Relaxed) % TABLES;
+        }
+        let table = TABLE_INDEX.with(|index| self.0.get(*index));
+        let table = Arc::clone(table.expect("the index is below the number of tables"));
+        let start = table.clock.monotonic();
+        let mut running = table.running.lock();
         let number = running.next_number;
         running.next_number += 1;
         running.starts.insert(number, start);
-        let table = Arc::clone(&self.0);
+        drop(running);
         Operation { table, number }
     }
 
     /// Returns the age of the oldest running operation, or zero if none runs. Never waits for the part.
     pub fn delay(&self) -> Duration {
-        let oldest = self.0.running.lock().starts.values().next().copied();
-        oldest.map_or(Duration::ZERO, |start| {
-            self.0.clock.monotonic().saturating_sub(start)
-        })
+        let delays = self.0.iter().filter_map(|table| {
+            let oldest = *table.running.lock().starts.values().next()?;
+            Some(table.clock.monotonic().saturating_sub(oldest))
+        });
+        delays.max().unwrap_or_default()
     }
 }
 
@@ -110,7 +137,8 @@ impl Drop for Operation {
 }
 
 /// Whether a part with this delay is late: the delay has reached `grace` and is far above the median delay of the
-/// part's equals, or it has reached [`HUNG_TIMEOUT`]. `equals` leaves out the part itself.
+/// part's equals, or it has reached [`HUNG_TIMEOUT`]. `equals` leaves out the part itself, and those that are ill:
+/// they get no work, so they seem prompt.
 pub fn is_late(
     delay: Duration,
     grace: Duration,
@@ -124,6 +152,22 @@ pub fn is_late(
     // The lower median, so that one prompt equal of two is enough.
     let median = equals.get(equals.len().saturating_sub(1) / 2);
     delay >= HUNG_TIMEOUT || median.is_some_and(|median| delay / LATE_FACTOR >= *median)
+}
+
+impl Peak {
+    /// Records a delay at a time of the monotonic clock. Earlier delays expire only here.
+    pub fn record(&mut self, delay: Duration, now: Duration) {
+        if now.saturating_sub(self.latest_since) >= PEAK_INTERVAL {
+            self.earlier = std::mem::take(&mut self.latest);
+            self.latest_since = now;
+        }
+        self.latest = self.latest.max(delay);
+    }
+
+    /// Returns the longest delay.
+    pub fn get(&self) -> Duration {
+        self.earlier.max(self.latest)
+    }
 }
 
 impl Condition {
@@ -146,6 +190,12 @@ impl Condition {
     /// Whether the part was late, and has not recovered since.
     pub const fn is_ill(&self) -> bool {
         self.ill_since.is_some()
+    }
+
+    /// Whether the part is ill, and an operation with this delay has been running since before that. Such a part is
+    /// still late, whatever its equals manage.
+    pub fn is_stuck(&self, now: Duration, delay: Duration) -> bool {
+        (self.ill_since).is_some_and(|since| delay > now.saturating_sub(since))
     }
 
     /// Returns the time of the check at which the part fell ill, or `None` if it is well.
@@ -181,8 +231,8 @@ mod tests {
     #[test]
     fn operation_that_has_not_returned_counts_from_its_start() {
         let clock = ManualClock::new(Timestamp::from_millis(0));
-        let operations = Operations::new(clock.clone());
-        let hung = operations.begin();
+        let operations = Operations::new(&(clock.clone() as SharedClock));
+        let hung = std::thread::scope(|scope| scope.spawn(|| operations.begin()).join().unwrap());
         clock.advance(secs(3));
         drop(operations.begin());
         let younger = operations.begin();

@@ -220,7 +220,7 @@ impl Shards {
         let scrub = Scrub::load(&*disk, opened_at, resources.scrub_bytes);
         let (damaged, is_list_lost) =
             DamagedCells::load(&*disk, label.disk, scrub.has_found_damage(), metrics);
-        let operations = Operations::new(Arc::clone(&clock));
+        let operations = Operations::new(&clock);
         recovered.registry.index().watch(&operations);
         let core = Arc::new(Core {
             damaged,

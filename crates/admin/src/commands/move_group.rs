@@ -136,9 +136,9 @@ fn check(
                 "{name} is not a voter of the cluster: run `cairn admin node add {name}` first"
             ));
         }
-        if !metadata.is_up(node) {
+        if !metadata.is_well(node) {
             return refuse(format!(
-                "{name} is unreachable: start it, or name another node"
+                "{name} is unreachable or ill: start or mend it, or name another node"
             ));
         }
         voters.insert(node);

@@ -251,13 +251,14 @@ pub(crate) fn loss_of_voters(before: usize, after: usize) -> Option<String> {
     })
 }
 
-/// Returns the reachable voter with the longest log, excluding the current leader.
+/// Returns the well voter with the longest log, excluding the current leader.
 fn choose_successor(metadata: &MetadataReport, group: GroupId) -> Result<NodeId, ChangeError> {
     let view = metadata.group(group);
     let successor = view.as_ref().and_then(|view| {
         let replicas = view.replicas.iter();
         replicas
             .filter(|(node, _)| Some(*node) != view.leader && view.voters.contains(node))
+            .filter(|(node, _)| metadata.is_well(*node))
             .max_by_key(|(_, replica)| replica.last_log_index)
     });
     successor
@@ -277,6 +278,8 @@ fn check_successor(
     };
     let reason = if !metadata.is_up(successor) {
         "is unreachable"
+    } else if !metadata.is_well(successor) {
+        "is ill"
     } else if !view.voters.contains(&successor) {
         "is not a voter"
     } else {

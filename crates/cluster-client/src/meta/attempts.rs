@@ -32,7 +32,7 @@ const SILENCE_GRACE: Duration = Duration::from_millis(1200);
 /// Time between two searches for a successor.
 const SUCCESSOR_INTERVAL: Duration = Duration::from_millis(150);
 
-/// Time after a node's silence in which further attempts at it search without `SILENCE_GRACE`. So a request that
+/// Time after the replacement of a silent node in which further attempts at it search without `SILENCE_GRACE`. So a request that
 /// needs several of its groups waits only once.
 const SUSPICION_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -282,15 +282,14 @@ impl Attempt<'_> {
         }
         let late = || Status::deadline_exceeded("the node did not reply in time");
         let rest = self.timeout.checked_sub(grace).ok_or_else(late)?;
-        if !is_suspected {
-            suspected_until_ms.store(now_ms() + millis(SUSPICION_TIMEOUT), Ordering::Relaxed);
-        }
         tokio::select! {
             biased;
             reply = call => reply,
             successor = Box::pin(tokio::time::timeout(rest, self.find_successor())) => {
+                let successor = successor.map_err(|_| late())?;
+                suspected_until_ms.store(now_ms() + millis(SUSPICION_TIMEOUT), Ordering::Relaxed);
                 // The node may have proposed the mutation before it was replaced.
-                Err(successor.map_or_else(|_| late(), |node| status::unknown(status::not_leader(Some(node)))))
+                Err(status::unknown(status::not_leader(Some(successor))))
             }
         }
     }

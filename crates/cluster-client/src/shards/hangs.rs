@@ -31,10 +31,11 @@ pub fn mark_hung<'a>(nodes: impl IntoIterator<Item = &'a mut NodeDescription>) {
 
 fn mark_hung_disks<'a>(disks: impl Iterator<Item = &'a mut DiskSummary>) {
     let disks: Vec<_> = disks.filter(|disk| disk.is_open()).collect();
-    let delays: Vec<_> = disks.iter().map(|disk| (disk.disk, disk.delay)).collect();
+    let well = disks.iter().filter(|disk| !disk.is_hung);
+    let peaks: Vec<_> = well.map(|disk| (disk.disk, disk.peak_delay)).collect();
     for disk in disks {
-        let others = delays.iter().filter(|(other, _)| *other != disk.disk);
-        if is_late(disk.delay, HUNG_GRACE, others.map(|(_, delay)| *delay)) {
+        let others = peaks.iter().filter(|(other, _)| *other != disk.disk);
+        if is_late(disk.delay, HUNG_GRACE, others.map(|(_, peak)| *peak)) {
             disk.is_hung = true;
             disk.out_of_service = Some(hang_reason(disk.delay));
         }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use cairn_runtime::illness::{Condition, is_late};
+use cairn_runtime::illness::{Condition, HUNG_TIMEOUT, is_late};
 use cairn_runtime::{RwLock, SharedClock};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::DiskId;
@@ -32,9 +32,9 @@ pub(super) const UNAVAILABLE_REFRESH_INTERVAL: Duration = Duration::from_millis(
 /// may report such a disk as in service.
 const QUARANTINE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Time for which the other disks of a node are suspect after one has become late. It covers the next attempt of a
+/// Time for which the other disks of a node are doubtful after one has become late. It covers the next attempt of a
 /// write, which would otherwise wait as long again for each disk of a node that hangs.
-const SUSPECT_TIMEOUT: Duration = Duration::from_secs(2);
+const DOUBT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Number of consecutive late reads after which further reads avoid the disk.
 const LATE_READS_MAX: u32 = 3;
@@ -54,15 +54,6 @@ pub(super) struct KnownDisks {
     used_at_secs: AtomicU64,
 }
 
-/// Fitness of a disk for new shards.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Writability {
-    Well,
-    /// The disk is prompt again, but has not been so for long.
-    Recovering,
-    Unwritable,
-}
-
 /// Known health of one disk. All times are on the monotonic clock.
 #[derive(Debug, Clone, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
@@ -76,15 +67,16 @@ struct DiskState {
     condition: Condition,
     /// Result of the last check that `condition` has recorded.
     is_late: bool,
-    /// Delay in the last description; `None` if the disk is not open, or its node is unavailable.
-    delay: Option<Duration>,
-    suspect_until: Duration,
+    /// Peak in the last description; `None` if the disk is not open, or its node is unavailable.
+    peak_delay: Option<Duration>,
+    doubtful_until: Duration,
     late_to_read_until: Duration,
     /// Number of consecutive late reads. It starts again from 0 when reads begin to avoid the disk.
     late_reads: u32,
     /// End of the `LATE_READ_INTERVAL` of the last late read that counted.
     same_stall_until: Duration,
-    /// Whether the node reports the disk as out of service, unless the disk only recovers from a hang.
+    /// Whether the node reports the disk as out of service. A hang counts only once it is long, because writes
+    /// may then accept less protection.
     out_of_service: bool,
     is_hung: bool,
     /// Whether the node's last status report announced its stop.
@@ -159,7 +151,7 @@ impl KnownDisks {
     pub(super) fn record_unavailable(&self, disk: DiskId) {
         let now = self.clock.monotonic();
         self.update(disk, |state| {
-            state.delay = None;
+            state.peak_delay = None;
             state.unavailable_at = now;
             state.unavailable_until = now + QUARANTINE_TIMEOUT;
         });
@@ -170,18 +162,13 @@ impl KnownDisks {
         self.update(disk, |state| state.is_full = true);
     }
 
-    /// Records that a request to the disk was late, and makes its `siblings` suspect. A disk that was suspect itself
-    /// had less time, and so casts no suspicion.
+    /// Records that a request to the disk was late, and makes its `siblings` doubtful.
     pub(super) fn record_late(&self, disk: DiskId, siblings: impl IntoIterator<Item = DiskId>) {
         let now = self.clock.monotonic();
         let mut states = self.disks.write();
-        let state = states.entry(disk).or_default();
-        let was_suspect = state.suspect_until > now;
-        state.record_check(now, true);
-        if !was_suspect {
-            for sibling in siblings {
-                states.entry(sibling).or_default().suspect_until = now + SUSPECT_TIMEOUT;
-            }
+        states.entry(disk).or_default().record_check(now, true);
+        for sibling in siblings {
+            states.entry(sibling).or_default().doubtful_until = now + DOUBT_TIMEOUT;
         }
     }
 
@@ -218,10 +205,10 @@ impl KnownDisks {
                 if state.unavailable_at <= queried_at {
                     state.unavailable_until = Duration::ZERO;
                 }
-                let is_recovering = disk.is_hung && disk.delay < LATE_GRACE;
-                state.out_of_service = disk.out_of_service.is_some() && !is_recovering;
+                let is_short_hang = disk.is_hung && disk.delay < HUNG_TIMEOUT;
+                state.out_of_service = disk.out_of_service.is_some() && !is_short_hang;
                 state.is_hung = disk.is_hung;
-                state.delay = disk.is_open().then_some(disk.delay);
+                state.peak_delay = disk.is_open().then_some(disk.peak_delay);
                 state.is_full = disk.available_bytes < MIN_FREE_BYTES;
                 state.is_read_only = disk.health == DiskHealth::ReadOnly;
                 state.available_bytes = Some(disk.available_bytes);
@@ -234,20 +221,21 @@ impl KnownDisks {
         }
     }
 
-    /// Compares the delay of a disk with the last known ones of all other disks, on any node.
+    /// Compares the delay of a disk with the last known peaks of the well disks, on any node.
     fn judge_delay(&self, disk: &DiskSummary) {
         let now = self.clock.monotonic();
-        let mut states = self.disks.write();
-        let others = states.iter().filter(|(other, _)| **other != disk.disk);
-        let is_late = is_late(
-            disk.delay,
-            LATE_GRACE,
-            others.filter_map(|(_, state)| state.delay),
-        );
-        states
-            .entry(disk.disk)
-            .or_default()
-            .record_check(now, is_late);
+        let states = self.disks.read();
+        let own = states.get(&disk.disk);
+        let is_stuck =
+            disk.is_hung || own.is_some_and(|own| own.condition.is_stuck(now, disk.delay));
+        let others = states
+            .iter()
+            .filter(|(other, state)| **other != disk.disk && !state.is_ill());
+        let peaks = others.filter_map(|(_, state)| state.peak_delay);
+        let is_late =
+            (is_stuck && disk.delay >= LATE_GRACE) || is_late(disk.delay, LATE_GRACE, peaks);
+        drop(states);
+        self.update(disk.disk, |state| state.record_check(now, is_late));
     }
 
     /// Compares the latencies of all disks that were reported, and records which disks are slow.
@@ -266,20 +254,20 @@ impl KnownDisks {
         }
     }
 
-    pub(super) fn writability(&self, disk: DiskId) -> Writability {
+    pub(super) fn is_writable(&self, disk: DiskId) -> bool {
         let now = self.clock.monotonic();
         let disks = self.disks.read();
-        disks.get(&disk).map_or(Writability::Well, |state| {
+        disks.get(&disk).is_none_or(|state| {
             let is_prompt = state.is_available(now) && !state.is_late;
             let takes_shards = !state.is_full && !state.is_read_only && !state.is_stopping;
-            if state.out_of_service || !takes_shards || !is_prompt {
-                Writability::Unwritable
-            } else if state.is_ill() {
-                Writability::Recovering
-            } else {
-                Writability::Well
-            }
+            !state.out_of_service && takes_shards && is_prompt
         })
+    }
+
+    pub(super) fn is_doubtful(&self, disk: DiskId) -> bool {
+        let disks = self.disks.read();
+        let state = disks.get(&disk);
+        state.is_some_and(|state| state.is_ill() || state.doubtful_until > self.clock.monotonic())
     }
 
     pub(super) fn is_away(&self, disk: DiskId) -> bool {
@@ -315,11 +303,9 @@ impl KnownDisks {
         })
     }
 
-    pub(super) fn is_suspect(&self, disk: DiskId) -> bool {
-        let now = self.clock.monotonic();
+    pub(super) fn is_late(&self, disk: DiskId) -> bool {
         let disks = self.disks.read();
-        let state = disks.get(&disk);
-        state.is_some_and(|state| state.is_late || state.suspect_until > now)
+        disks.get(&disk).is_some_and(|state| state.is_late)
     }
 
     pub(super) fn is_slow(&self, disk: DiskId) -> bool {
@@ -440,13 +426,17 @@ pub(super) mod tests {
         let describe_after = |secs, delay_secs| {
             clock.advance(Duration::from_secs(secs));
             health.record_description(&[delayed(1, delay_secs), delayed(2, 0)], health.now());
-            (health.writability(disk), health.is_readable(disk))
+            (
+                health.is_writable(disk),
+                health.is_doubtful(disk),
+                health.is_readable(disk),
+            )
         };
         health.record_late(disk, []);
-        assert_eq!(describe_after(60, 62), (Writability::Unwritable, false));
-        assert_eq!(describe_after(1, 0), (Writability::Recovering, false));
-        assert_eq!(describe_after(9, 0), (Writability::Recovering, false));
-        assert_eq!(describe_after(1, 0), (Writability::Well, true));
+        assert_eq!(describe_after(60, 62), (false, true, false));
+        assert_eq!(describe_after(1, 0), (true, true, false));
+        assert_eq!(describe_after(9, 0), (true, true, false));
+        assert_eq!(describe_after(1, 0), (true, false, true));
     }
 
     #[test]
@@ -462,19 +452,47 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn suspicion_of_a_sibling_is_short_and_does_not_spread() {
+    fn siblings_of_a_late_disk_are_doubtful_for_a_short_time() {
         let clock = ManualClock::new(Timestamp::from_millis(1_000));
         let health = KnownDisks::new(clock.clone());
         let disks = [1, 2, 3].map(DiskId::new);
-        health.record_late(disks[0], [disks[1], disks[2]]);
-        assert_eq!(disks.map(|disk| health.is_suspect(disk)), [true; 3]);
-        clock.advance(SUSPECT_TIMEOUT / 2);
-        health.record_late(disks[1], [disks[0], disks[2]]);
-        clock.advance(SUSPECT_TIMEOUT / 2);
+        health.record_late(disks[0], [disks[1]]);
         assert_eq!(
-            disks.map(|disk| health.is_suspect(disk)),
+            disks.map(|disk| health.is_doubtful(disk)),
             [true, true, false]
         );
+        assert!(health.is_writable(disks[1]) && health.is_readable(disks[1]));
+        clock.advance(DOUBT_TIMEOUT);
+        assert!(!health.is_doubtful(disks[1]));
+    }
+
+    #[test]
+    fn hung_disk_is_away_only_after_a_long_hang() {
+        let health = KnownDisks::new(ManualClock::new(Timestamp::from_millis(1_000)));
+        for (secs, is_writable, is_away) in [(6, false, false), (20, false, true), (0, true, false)]
+        {
+            let hung = DiskSummary {
+                is_hung: true,
+                out_of_service: Some("it hangs".to_owned()),
+                ..delayed(1, secs)
+            };
+            health.record_description(std::slice::from_ref(&hung), health.now());
+            assert_eq!(
+                (health.is_writable(hung.disk), health.is_away(hung.disk)),
+                (is_writable, is_away)
+            );
+        }
+    }
+
+    #[test]
+    fn busy_disk_is_not_late_beside_one_that_has_just_begun_its_next_operation() {
+        let health = KnownDisks::new(ManualClock::new(Timestamp::from_millis(1_000)));
+        let other = DiskSummary {
+            delay: Duration::ZERO,
+            ..delayed(2, 6)
+        };
+        health.record_description(&[delayed(1, 6), other], health.now());
+        assert!(health.is_writable(DiskId::new(1)));
     }
 
     #[test]
@@ -513,13 +531,8 @@ pub(super) mod tests {
         DiskSummary {
             disk: DiskId::new(id),
             delay: Duration::from_secs(secs),
+            peak_delay: Duration::from_secs(secs),
             ..summary(None, u64::MAX)
-        }
-    }
-
-    impl KnownDisks {
-        fn is_writable(&self, disk: DiskId) -> bool {
-            self.writability(disk) == Writability::Well
         }
     }
 
@@ -537,6 +550,7 @@ pub(super) mod tests {
             health_reason: String::new(),
             latency: None,
             delay: Duration::ZERO,
+            peak_delay: Duration::ZERO,
             is_hung: false,
             scrub: crate::shards::ScrubProgress::default(),
         }

@@ -93,7 +93,7 @@ impl FallbackPlans {
 }
 
 /// Returns the profile of the fallback, and its disks. Draining disks take part only if no write is possible without
-/// them, and slow ones only if they improve the protection.
+/// them, and slow or doubtful ones only if they improve the protection.
 fn choose_disks(
     layout: &Layout,
     pool: &Pool,
@@ -120,10 +120,13 @@ fn choose_disks(
         .into_iter()
         .find_map(|live| Some((protection(pool, &live, is_single)?, live)))
         .ok_or(TooFewLive(places))?;
-    let mut prompt = live.clone();
-    prompt.retain(|candidate| impairment(candidate.disk).is_none());
-    let needs_slow_disks = protection(pool, &prompt, is_single) != Some(best);
-    Ok((best.0, if needs_slow_disks { live } else { prompt }))
+    let without = |least| {
+        let mut rest = live.clone();
+        rest.retain(|candidate| impairment(candidate.disk) < Some(least));
+        (protection(pool, &rest, is_single) == Some(best)).then_some(rest)
+    };
+    let enough = without(Impairment::Slow).or_else(|| without(Impairment::Doubtful));
+    Ok((best.0, enough.unwrap_or(live)))
 }
 
 /// Returns the number of live nodes, or that of the live disks on a single node.

@@ -22,12 +22,14 @@ const DRAWS_MAX: usize = 8;
 pub(super) struct Rank {
     /// Whether the live members are a write quorum of the group.
     pub(super) has_quorum: bool,
-    /// Whether they would be one if their failure domains did not matter.
+    /// Whether the writable members would be one if their failure domains did not matter.
     pub(super) has_profile_quorum: bool,
     /// Number of live members that are not slow.
     prompt: usize,
-    /// Number of members that can be written to.
+    /// Number of members that can be written to, and are not doubtful.
     live: usize,
+    /// Number of members that can be written to.
+    writable: usize,
     /// Number of members that are not draining. A draining member still takes its shard.
     staying: usize,
 }
@@ -64,6 +66,8 @@ struct Ranking {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Impairment {
     Slow,
+    /// Left to fallback groups, which use the disk only if that improves their protection.
+    Doubtful,
     Unwritable,
 }
 
@@ -81,14 +85,16 @@ impl Rank {
     ) -> Self {
         let mut prompt = 0;
         let mut live = 0;
+        let mut writable = 0;
         let mut staying = 0;
         for disk in &group.members {
             let impairment = impairment(*disk);
             prompt += usize::from(impairment.is_none());
-            live += usize::from(impairment != Some(Impairment::Unwritable));
+            live += usize::from(impairment < Some(Impairment::Doubtful));
+            writable += usize::from(impairment != Some(Impairment::Unwritable));
             staying += usize::from(!layout.condition(*disk).is_draining());
         }
-        let has_profile_quorum = live >= pool.profile.write_quorum();
+        let has_profile_quorum = writable >= pool.profile.write_quorum();
         let has_quorum = live == group.members.len()
             || (has_profile_quorum && live >= layout.write_quorum(pool.profile, &group.members));
         Self {
@@ -96,6 +102,7 @@ impl Rank {
             has_profile_quorum,
             prompt,
             live,
+            writable,
             staying,
         }
     }
@@ -177,9 +184,11 @@ pub(super) fn impaired_disks(
 }
 
 pub(super) fn impairment(disks: &impl DiskStates, disk: DiskId) -> Option<Impairment> {
-    if disks.is_writable(disk) {
-        disks.is_slow(disk).then_some(Impairment::Slow)
-    } else {
+    if !disks.is_writable(disk) {
         Some(Impairment::Unwritable)
+    } else if disks.is_doubtful(disk) {
+        Some(Impairment::Doubtful)
+    } else {
+        disks.is_slow(disk).then_some(Impairment::Slow)
     }
 }

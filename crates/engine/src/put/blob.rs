@@ -385,13 +385,17 @@ async fn reserve_transfer(
 ) -> Result<Reservation, BudgetExhausted> {
     shared.adapt_budgets();
     let needed = stripe.cell_len * IN_FLIGHT_COPIES * profile.width();
-    let grace = shared.config.stragglers.grace;
-    if let Ok(reservation) = shared.transfer_budget.take(needed, grace).await {
-        return Ok(reservation);
+    let limits = &shared.config.stragglers;
+    let timeout = limits.grace + ONGOING_BODY_TIMEOUT;
+    let mut taking = std::pin::pin!(shared.transfer_budget.take(needed, timeout));
+    let mut interval = limits.grace;
+    loop {
+        if let Ok(result) = tokio::time::timeout(interval, &mut taking).await {
+            return result;
+        }
+        uploads.leave_out_stalled();
+        interval = limits.min_grace;
     }
-    uploads.leave_out_stalled();
-    let budget = &shared.transfer_budget;
-    budget.take(needed, ONGOING_BODY_TIMEOUT).await
 }
 
 /// Encrypts a stripe if there is an encryptor, and computes its parity cells and the hashes of all its frames.

@@ -248,7 +248,12 @@ impl<'a> ShardUploads<'a> {
         let is_stalled =
             |upload: &ShardUpload| upload.stream.is_some() && upload.in_flight.strong_count() > 0;
         let is_prompt = |upload: &ShardUpload| upload.stream.is_some() && !is_stalled(upload);
-        if !self.uploads.iter().any(is_stalled) || !self.may_go_on_with(is_prompt) {
+        let mut stalled = self.uploads.iter().filter(|upload| is_stalled(upload));
+        // On a busy store, any disk may be the last. That does not justify writing the blob again.
+        let prompt = self.uploads.iter().filter(|upload| is_prompt(upload));
+        let is_justified = prompt.count() >= self.write_quorum
+            || stalled.all(|upload| self.shared.shards.is_late(upload.disk));
+        if !is_justified || !self.may_go_on_with(is_prompt) {
             return;
         }
         for upload in self.uploads.iter_mut().filter(|upload| is_stalled(upload)) {
@@ -358,7 +363,7 @@ impl<'a> ShardUploads<'a> {
         uploads
             .filter(|upload| expected.contains(&upload.shard))
             .filter(|upload| {
-                shards.is_suspect(upload.disk) || (has_spare && shards.is_slow(upload.disk))
+                shards.is_late(upload.disk) || (has_spare && shards.is_slow(upload.disk))
             })
             .map(|upload| upload.shard)
             .collect()

@@ -9,7 +9,7 @@
 //!
 //! - normally at least `grace`, because every disk stalls now and then when it has much data to sync
 //! - between `min_grace` and `grace` if all missing shards are on *suspect* disks: disks that are known to be
-//!   late, or whose node has another disk that has just become late
+//!   late or slow
 
 use std::time::Duration;
 

@@ -101,6 +101,28 @@ async fn write_goes_on_without_a_node_that_hangs_or_dies_in_any_step() {
 }
 
 #[tokio::test]
+async fn write_goes_on_without_a_hung_node_that_has_many_disks() {
+    let cases = LENS.map(|len| async move {
+        let setup = Setup {
+            spare_disks: 30,
+            ..Setup::default()
+        };
+        let cluster = start(setup).await;
+        let hanging = DiskFault {
+            never_syncs: true,
+            ..DiskFault::default()
+        };
+        for disk in disks_of_first_node(&cluster) {
+            cluster.disks.set_fault(disk, hanging.clone());
+        }
+        let bytes = pattern(len);
+        cluster.put("key", &bytes).await.unwrap();
+        assert_survives_each_node(&cluster, &bytes).await;
+    });
+    futures::future::join_all(cases).await;
+}
+
+#[tokio::test]
 async fn write_waits_for_a_late_node_that_it_cannot_do_without() {
     let mut setup = Setup {
         profile: "1+1",
@@ -128,16 +150,17 @@ async fn recovering_disks_are_written_to_only_if_the_others_are_too_few() {
         cluster.shards.report_late_write(*disk);
     }
     cluster.shards.recheck_unwritable().await;
-    assert!(
-        !recovering
-            .iter()
-            .any(|disk| cluster.shards.is_writable(*disk))
-    );
+    let bytes = pattern(200_000);
+    cluster.put("key", &bytes).await.unwrap();
+    let blob = extents(&cluster.record("key").await.content)[0].blob;
+    let used = cluster.disks.holders(blob);
+    assert!(!recovering.iter().any(|disk| used.contains(disk)));
+    assert_survives_each_node(&cluster, &bytes).await;
 
-    let all = || (0..6).map(disk);
-    all().for_each(|disk| cluster.shards.report_late_write(disk));
+    (0..6).for_each(|number| cluster.shards.report_late_write(disk(number)));
     cluster.shards.recheck_unwritable().await;
-    assert!(all().all(|disk| cluster.shards.is_writable(disk)));
+    cluster.put("key", &bytes).await.unwrap();
+    assert_survives_each_node(&cluster, &bytes).await;
 }
 
 #[tokio::test]

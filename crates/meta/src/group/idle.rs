@@ -80,7 +80,7 @@ impl Group {
         loop {
             tokio::time::sleep(READ_RETRY_INTERVAL).await;
             if self.is_dormant() {
-                self.send_heartbeat().await;
+                self.send_heartbeat();
             }
         }
     }

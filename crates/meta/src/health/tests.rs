@@ -29,7 +29,8 @@ impl Nodes {
         for _ in 0..time_ms / 400 {
             self.clock.advance(Duration::from_millis(400));
             for (from, caller) in (0..).zip(&self.all) {
-                caller.check(&(0..3).filter(|peer| *peer != from).collect());
+                // The members 3 and 4 are down all the time.
+                caller.check(&(0..5).filter(|peer| *peer != from).collect());
                 for (to, receiver) in (0..).zip(&self.all).filter(|(to, _)| *to != from) {
                     caller.record_call(to);
                     if can_call(from, to) {
@@ -99,7 +100,9 @@ fn only_a_block_in_one_direction_makes_a_node_ill() {
 #[test]
 fn silence_must_last_longer_while_responses_are_slow() {
     let nodes = Nodes::new();
-    nodes.all[0].record_latency(Duration::from_secs(1));
+    for peer in [1, 2] {
+        nodes.all[0].record_latency(peer, Duration::from_secs(1));
+    }
     assert_eq!(nodes.run(3_600, |_, to| to != 0), [Well; 3]);
     assert_eq!(
         nodes.run(1_600, |_, to| to != 0),
@@ -113,4 +116,14 @@ fn node_that_returns_is_well_although_it_calls_first() {
     nodes.run(60_000, |from, to| from != 0 && to != 0);
     assert_eq!(nodes.run(1_200, |_, to| to != 0), [Well; 3]);
     assert_eq!(nodes.run(1_200, |_, _| true), [Well; 3]);
+}
+
+#[test]
+fn pause_of_one_peer_does_not_hide_a_block() {
+    let nodes = Nodes::new();
+    nodes.all[0].record_latency(1, Duration::from_secs(5));
+    assert_eq!(
+        nodes.run(2_800, |_, to| to != 0),
+        [CannotBeCalled, Well, Well]
+    );
 }

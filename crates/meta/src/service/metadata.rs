@@ -283,31 +283,32 @@ impl Meta for MetadataService {
     ) -> Result<Response<meta::StatusResponse>, Status> {
         admit(&self.node, META_CALLERS, request)?;
         let node = &self.node;
+        // Most parts are read from the disk, and callers would take a missing backup for one that is turned off.
+        if node.health().is_disk_late() {
+            let dir = node.dir().display();
+            return Err(Status::unavailable(format!("{dir} does not respond")));
+        }
+        let groups = node.groups();
+        let statuses = groups.iter().map(|group| group.status());
+        let statuses = statuses
+            .collect::<Result<_, _>>()
+            .map_err(|error| Status::internal(error.to_string()))?;
         let cluster = node.cluster();
-        let mut status = meta::StatusResponse {
+        let backup = node.backup().map(|backup| backup.status(node));
+        Ok(Response::new(meta::StatusResponse {
             node: node.id().get(),
             cluster: cluster.map_or_default(|cluster| cairn_rpc::bytes::from_u128(cluster.get())),
+            groups: statuses,
             disk: Some(node.space().status()),
+            backup: backup
+                .transpose()
+                .map_err(|error| Status::internal(error.to_string()))?,
+            scrub: node.scrub_status(),
             full_backup: node.hosted_view(meta::HostedKind::FullBackup),
             alerts: node.hosted_view(meta::HostedKind::Alerts),
             settings: node.hosted_view(meta::HostedKind::Settings),
             ill_nodes: node.health().ill_nodes(node.id().get()),
-            ..meta::StatusResponse::default()
-        };
-        // The other parts are read from the disk.
-        if !node.health().is_disk_late() {
-            let groups = node.groups();
-            let statuses = groups.iter().map(|group| group.status());
-            status.groups = statuses
-                .collect::<Result<_, _>>()
-                .map_err(|error| Status::internal(error.to_string()))?;
-            let backup = node.backup().map(|backup| backup.status(node));
-            status.backup = backup
-                .transpose()
-                .map_err(|error| Status::internal(error.to_string()))?;
-            status.scrub = node.scrub_status();
-        }
-        Ok(Response::new(status))
+        }))
     }
 
     async fn identify(

@@ -239,7 +239,7 @@ impl Peers {
             .response((group, node), timeout, call)
             .await
             .ok()?;
-        health.record_latency(self.shared.skew.monotonic().saturating_sub(started));
+        health.record_latency(node, self.shared.skew.monotonic().saturating_sub(started));
         if let Some(report) = response.health {
             health.record_report(node, report);
         }

@@ -161,8 +161,13 @@ impl Raft for RaftService {
         if self.node.space().room().is_exhausted() && is_backlog(&request) {
             return Err(Status::unavailable("the disk has no room to catch up"));
         }
-        // Raft's task may wait for the disk too, and each repeated append would then stay in its queue.
-        if self.node.health().is_disk_hung() {
+        // Raft's task may wait for the disk too, and each repeated append would then stay in its queue. But only one
+        // read may hang, so a group that needs this node still tries.
+        let number = messages::group_number(request.group).map_err(malformed)?;
+        if self.node.health().is_ill()
+            && self.node.health().is_disk_hung()
+            && self.group(number)?.abstains()
+        {
             return Err(Status::unavailable("the disk hangs"));
         }
         let from = sender(&request);

@@ -112,7 +112,11 @@ impl Cluster {
     async fn check_takeover(&mut self, illness: Illness) {
         let is_led = |group| self.nodes[1..].iter().any(|node| node.meta.leads(group));
         eventually("the others lead", async || GROUPS.into_iter().all(is_led)).await;
-        for id in 1..=3 {
+        if illness == Illness::DiskHangs {
+            let status = self.nodes[0].client().status(StatusRequest {}).await;
+            assert!(status.is_err(), "a status without its backup is none");
+        }
+        for id in 2..=3 {
             let is_named = async || self.illness_seen_by(id).await == Some(illness);
             eventually("the status has the illness", is_named).await;
         }

@@ -54,15 +54,22 @@ fn judge_delays(slots: &[Arc<DiskSlot>], summaries: &mut [proto::DiskSummary]) {
         .filter(|(_, summary)| summary.in_service)
         .filter_map(|(slot, summary)| Some((slot.shards().ok()?, summary)))
         .collect();
-    let delays: Vec<_> = disks.iter().map(|(shards, _)| shards.delay()).collect();
-    for (number, ((shards, summary), delay)) in disks.into_iter().zip(&delays).enumerate() {
-        let others = delays.iter().enumerate();
-        let others = others.filter_map(|(other, delay)| (other != number).then_some(*delay));
-        summary.delay_ms = u32::try_from(millis(*delay)).unwrap_or(u32::MAX);
+    let peaks = disks
+        .iter()
+        .map(|(shards, _)| (shards.peak_delay(), shards.is_hung()));
+    let peaks: Vec<_> = peaks.collect();
+    let as_ms = |delay| u32::try_from(millis(delay)).unwrap_or(u32::MAX);
+    for (number, ((shards, summary), (peak, _))) in disks.into_iter().zip(&peaks).enumerate() {
+        let others = peaks.iter().enumerate();
+        let others = others
+            .filter_map(|(other, (peak, is_hung))| (other != number && !is_hung).then_some(*peak));
+        let delay = shards.delay();
+        summary.delay_ms = as_ms(delay);
+        summary.peak_delay_ms = as_ms(*peak);
         summary.is_hung = shards.judge(others);
         if summary.is_hung {
             summary.in_service = false;
-            summary.reason = hang_reason(*delay);
+            summary.reason = hang_reason(delay);
         }
     }
 }

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use cairn_cluster_client::shards::{HUNG_GRACE, LATE_GRACE};
-use cairn_runtime::illness::{Change, Condition, is_late};
+use cairn_cluster_client::shards::HUNG_GRACE;
+use cairn_runtime::illness::{Change, Condition, Peak, is_late};
 use cairn_runtime::io_fault::{IoFault, explained, is_full};
 use cairn_runtime::{Mutex, disk_sleep};
 use cairn_types::cluster::DiskHealth;
@@ -47,6 +47,7 @@ pub(super) struct Faults {
     is_full: AtomicBool,
     /// Ill while the disk counts as hung.
     condition: Mutex<Condition>,
+    peak: Mutex<Peak>,
     /// Time of the last read error in each unreadable area, in milliseconds of the monotonic clock. The key
     /// is the segment and the number of the area in it.
     bad_areas: Mutex<BTreeMap<(u32, u64), u64>>,
@@ -94,20 +95,29 @@ impl Shards {
         self.core.operations.delay()
     }
 
-    /// Compares the disk's delay with those of the node's other disks, and returns whether the disk counts as hung.
-    /// Does not block.
+    /// Returns the longest delay that this method has seen lately. Does not block.
+    pub fn peak_delay(&self) -> Duration {
+        let mut peak = self.core.faults.peak.lock();
+        peak.record(self.delay(), self.core.clock.monotonic());
+        peak.get()
+    }
+
+    /// Returns the last result of `judge`.
+    pub fn is_hung(&self) -> bool {
+        self.core.is_hung()
+    }
+
+    /// Compares the disk's delay with the peaks of the node's other disks, and returns whether the disk counts as
+    /// hung. Does not block.
     ///
     /// A hung disk still accepts requests, because only their sender can decide to do without the disk.
     pub fn judge(&self, others: impl IntoIterator<Item = Duration>) -> bool {
         let delay = self.delay();
         let mut condition = self.core.faults.condition.lock();
-        let grace = if condition.is_ill() {
-            LATE_GRACE
-        } else {
-            HUNG_GRACE
-        };
+        let now = self.core.clock.monotonic();
+        let is_stuck = delay >= HUNG_GRACE && condition.is_stuck(now, delay);
         let disk = self.core.label.disk;
-        match condition.record(self.core.clock.monotonic(), is_late(delay, grace, others)) {
+        match condition.record(now, is_stuck || is_late(delay, HUNG_GRACE, others)) {
             Some(Change::FellIll) => tracing::warn!(%disk, ?delay, "disk hangs"),
             Some(Change::Recovered) => tracing::info!(%disk, "disk has recovered from a hang"),
             None => {}

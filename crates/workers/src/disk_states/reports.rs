@@ -212,6 +212,7 @@ mod tests {
             health_reason: String::new(),
             latency: None,
             delay: Duration::ZERO,
+            peak_delay: Duration::ZERO,
             is_hung: false,
             scrub: ScrubProgress::default(),
         };

@@ -143,6 +143,7 @@ impl Hardware {
                 health_reason: String::new(),
                 latency: None,
                 delay: Duration::ZERO,
+                peak_delay: Duration::ZERO,
                 is_hung: false,
                 scrub: ScrubProgress::default(),
             }

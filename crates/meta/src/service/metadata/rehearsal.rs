@@ -26,10 +26,11 @@ pub(super) fn is_needed(mutation: &Mutation) -> bool {
     )
 }
 
-/// Runs a request on the current rows, without any effect. Cancel safe.
+/// Runs a request on the current rows, without any effect, unless that would mean waiting for a thread. Cancel safe.
 pub(super) async fn run(node: &Node, group: &Group, mut request: MutationRequest) {
     let apply_version = node.apply_version();
-    if !group.is_leader() || adapt_to_version(&mut request.mutation, apply_version).is_err() {
+    let can_start = group.is_leader() && node.read_threads().can_list();
+    if !can_start || adapt_to_version(&mut request.mutation, apply_version).is_err() {
         return;
     }
     let command = Command {

@@ -59,7 +59,10 @@ fn describe_illness(report: &MetaNodeReport, illness: MetaIllness) -> Option<Fin
     let (cause, cure) = match illness {
         MetaIllness::DiskHangs => {
             let directory = report.disk.as_ref().map(|disk| &disk.directory);
-            let place = directory.map_or_default(|directory| format!(" ({directory})"));
+            // While the disk is late, the node's error has the directory.
+            let error = report.replicas.as_ref().err().map(ToString::to_string);
+            let place =
+                (directory.cloned().or(error)).map_or_default(|place| format!(" ({place})"));
             (
                 format!("the disk of {node} hangs{place}"),
                 "check `dmesg`, SMART and the load of that disk; if it is broken, replace the node",

@@ -85,10 +85,16 @@ impl MetadataReport {
         self.nodes.iter().all(|report| report.row.is_none())
     }
 
-    /// Returns whether a node responded, and is not ill.
+    /// Returns whether a node runs: it has responded, or has told a peer that it is ill.
     pub fn is_up(&self, node: NodeId) -> bool {
+        let mut nodes = self.nodes.iter().filter(|report| report.id == node);
+        nodes.any(|report| report.replicas.is_ok() || report.illness.is_some())
+    }
+
+    /// Returns whether a node has responded, and is not ill.
+    pub fn is_well(&self, node: NodeId) -> bool {
         let mut nodes = self.nodes.iter();
-        nodes.any(|report| report.id == node && report.is_up())
+        nodes.any(|report| report.id == node && report.is_well())
     }
 
     /// Returns the name of a node.
@@ -198,7 +204,7 @@ impl MetadataReport {
 
 impl MetaNodeReport {
     /// Returns whether the node responded, and is not ill.
-    pub(crate) fn is_up(&self) -> bool {
+    pub(crate) fn is_well(&self) -> bool {
         self.replicas.is_ok() && self.illness.is_none()
     }
 

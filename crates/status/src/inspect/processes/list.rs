@@ -45,7 +45,7 @@ fn meta_node(report: &MetaNodeReport) -> NodeStatus {
         replaced: false,
         release: None,
         format: None,
-        state: if report.is_up() {
+        state: if report.is_well() {
             NodeState::Up
         } else {
             NodeState::Down
