@@ -40,7 +40,7 @@ const SMALL_BODY_LEN: u64 = 64 * 1024;
 const DISCARD_TIMEOUT: Duration = Duration::from_millis(100);
 
 impl Gateway {
-    /// Waits for the turn of an authorized request. Returns `None` for requests that need none: those for settings,
+    /// Waits for the turn of an authenticated request. Returns `None` for requests that need none: those for settings,
     /// and those of the console and of the operator's commands.
     ///
     /// # Errors
@@ -65,6 +65,7 @@ impl Gateway {
             bucket: access.entry().bucket,
             operation,
             is_large,
+            is_signed: context.authorized.caller.identity().is_some(),
         };
         if let Some(turn) = self.queues.try_take(key) {
             return Ok(Some(turn));

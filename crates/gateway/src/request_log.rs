@@ -152,12 +152,20 @@ pub(crate) fn progress() -> Progress {
     let measure = |current: &Arc<Recording>| {
         let (facts, _) = current.timed_facts();
         let timing = &facts.record.timing;
-        // The time of deciding includes the calls of a provider of keys.
+        // The time of deciding includes the calls of a provider of keys, and of the source of an import.
         let store_us = timing.phases.server_us() - timing.phases.deciding_us;
+        let source_len = facts
+            .record
+            .copy_source
+            .as_ref()
+            .and_then(|source| source.size);
+        let received_len = source_len.unwrap_or(facts.record.received_bytes);
         Progress {
             store_time: Duration::from_micros(store_us),
-            received_len: facts.record.received_bytes,
-            has_left_out_disk: timing.slowest_disk.is_some_and(|disk| disk.is_left_out),
+            received_len,
+            // A read leaves out disks that are merely busy.
+            has_left_out_disk: received_len > 0
+                && timing.slowest_disk.is_some_and(|disk| disk.is_left_out),
         }
     };
     CURRENT.try_with(measure).unwrap_or_default()

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_runtime::phases::{self, Phase};
 use cairn_runtime::{Mutex, timer_now};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -214,6 +215,7 @@ impl ConnectionUse {
     async fn wait_for_place(&self, holder: Holder) -> Result<(), NoPlace> {
         let wait_ended = self.wait_ended.notified();
         let _waiting = WaitingRequest::new(self);
+        let _phase = phases::wait(Phase::Client);
         // Another stream may have got the place since `try_admit`.
         if self.state().has_place {
             return Ok(());

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use cairn_engine::Engine;
 use cairn_s3::code::Code;
 use cairn_s3::compatibility::Compatibility;
+use cairn_s3::error::S3Error;
 use cairn_s3::input::{DeleteEntry, DeleteObjectsInput};
 use cairn_s3::output::{DeleteObjectsOutput, DeletedEntry};
 use cairn_s3::xml::delete_objects::{DeleteLine, parse_delete};
@@ -58,12 +59,14 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
 }
 
 /// Commits the deletions in order. Returns the log index of the last commit, and the outcome of each deletion.
+/// A refusal after the first commit becomes the outcome of the remaining deletions.
 async fn delete(
     access: &BucketAccess,
     targets: &[DeleteTarget],
-) -> Result<(u64, Vec<Deleted>), ApiError> {
+) -> Result<(u64, Vec<Result<Deleted, S3Error>>), ApiError> {
     let mut index = 0;
     let mut outcomes = Vec::with_capacity(targets.len());
+    let count = targets.len();
     for targets in targets.chunks(COMMIT_LEN_MAX) {
         let commit = |engine: Engine, bucket: Arc<BucketEntry>| async move {
             Ok(engine.delete(&bucket, targets).await?)
@@ -71,9 +74,13 @@ async fn delete(
         match access.retry_on_settings_change(commit).await {
             Ok(deleted) => {
                 index = deleted.index;
-                outcomes.extend(deleted.value);
+                outcomes.extend(deleted.value.into_iter().map(Ok));
             }
             Err(error) if outcomes.is_empty() => return Err(error),
+            Err(error) if error.code().status().is_client_error() => {
+                outcomes.resize(count, Err(error.s3_error));
+                break;
+            }
             // The earlier commits have taken effect.
             Err(error) => {
                 let outcome = Outcome::Unknown;
@@ -161,13 +168,16 @@ fn line(target: &DeleteTarget) -> DeleteLine {
 /// refused before the commit.
 fn results(
     entries: Vec<DeleteEntry>,
-    outcomes: Vec<Deleted>,
+    outcomes: Vec<Result<Deleted, S3Error>>,
     compatibility: Compatibility,
 ) -> Vec<DeletedEntry> {
     let mut outcomes = outcomes.into_iter();
     let results = entries.into_iter().map(|entry| match entry {
         DeleteEntry::Target(target) => {
-            let outcome = outcomes.next().expect("each target has an outcome");
+            let outcome = match outcomes.next().expect("each target has an outcome") {
+                Ok(outcome) => outcome,
+                Err(error) => return failed(line(&target), error),
+            };
             match check_outcome(&target, outcome, compatibility) {
                 Err(error) => failed(line(&target), error.s3_error),
                 Ok(()) => DeletedEntry::Deleted {
@@ -182,7 +192,7 @@ fn results(
     results.collect()
 }
 
-fn failed(line: DeleteLine, error: cairn_s3::error::S3Error) -> DeletedEntry {
+fn failed(line: DeleteLine, error: S3Error) -> DeletedEntry {
     DeletedEntry::Failed {
         key: line.key,
         version: line.version,

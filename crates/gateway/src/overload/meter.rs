@@ -20,9 +20,9 @@ const TIMER_GRACE: Duration = Duration::from_millis(2);
 pub(crate) struct Progress {
     /// Time that the store has taken, without the waits for the client and for other servers.
     pub(crate) store_time: Duration,
-    /// Received bytes of the body.
+    /// Received bytes of the body, or the length of the source of a copy.
     pub(crate) received_len: u64,
-    /// Whether the request has gone on without a late disk, so that its time does not reflect the load.
+    /// Whether the upload has gone on without a late disk, so that its time does not reflect the load.
     pub(crate) has_left_out_disk: bool,
 }
 
@@ -69,7 +69,8 @@ impl Meter {
     }
 
     fn time_since_check(&self, progress: Progress, passed: Duration) -> Duration {
-        let reads = 1 + (progress.received_len - self.checked.received_len) / READ_LEN;
+        let reads =
+            1 + (progress.received_len).saturating_sub(self.checked.received_len) / READ_LEN;
         let lags = (self.lag).saturating_mul(u32::try_from(reads).unwrap_or(u32::MAX));
         let time = progress.store_time.saturating_sub(self.checked.store_time);
         time.saturating_add(lags).min(passed)

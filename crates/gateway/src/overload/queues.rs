@@ -40,7 +40,7 @@ pub(super) const TURN_TIMEOUT: Duration = Duration::from_secs(20);
 const FIRST_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
-/// Received bytes after which an upload goes on without its turn. The parts of common clients are shorter.
+/// Length after which an upload or a copy goes on without its turn. The parts of common clients are shorter.
 pub(super) const TURN_LEN_MAX: u64 = 20 * 1024 * 1024;
 
 /// Time without requests after which a queue is forgotten.
@@ -52,6 +52,8 @@ pub(super) struct QueueKey {
     pub(super) bucket: BucketId,
     pub(super) operation: Operation,
     pub(super) is_large: bool,
+    /// Visitors may wait for a connection in their turns, and must not hold up the users of the bucket.
+    pub(super) is_signed: bool,
 }
 
 /// All queues of a gateway. Clones share them.
@@ -208,14 +210,13 @@ impl Turn {
 
     /// Ends the turn with the measurements of its whole time.
     fn finish(mut self, progress: Progress) {
-        if progress.has_left_out_disk {
-            return;
-        }
         let time = progress.store_time;
         let was_counted = std::mem::take(&mut self.is_counted);
         let has_overload_begun = self.queues.update(self.key, |queue, now| {
             let lateness = queue.limit.lateness(time, progress.received_len);
-            queue.limit.adapt(lateness, queue.running, queue.floor);
+            if !progress.has_left_out_disk {
+                queue.limit.adapt(lateness, queue.running, queue.floor);
+            }
             queue.running -= u32::from(was_counted);
             let waiting = queue.waiting(now);
             queue.backlog.record_end(now, waiting, lateness)

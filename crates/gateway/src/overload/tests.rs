@@ -78,6 +78,7 @@ impl Store {
                 bucket: BucketId::new(0),
                 operation: Operation::PutObject,
                 is_large: false,
+                is_signed: false,
             },
             body_time: Duration::ZERO,
             len: 0,

@@ -12,6 +12,7 @@ use cairn_policy::Action;
 use cairn_policy::acl::CannedAcl;
 use cairn_policy::authorization::{Decision, may_allow_by_tags};
 use cairn_policy::context::Context;
+use cairn_runtime::phases;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::operations::Operation;
@@ -96,6 +97,7 @@ impl BucketAccess {
         work: BoxFuture<'_, Result<T, ImportError>>,
     ) -> Result<Indexed<T>, ApiError> {
         let message = "The bucket is being imported, and the data for this request is still on its way. Try again.";
+        let _phase = phases::wait(phases::Phase::Deciding);
         let value = tokio::time::timeout(SOURCE_TIMEOUT, cairn_s3_client::promptly(work))
             .await
             .map_err(|_| ApiError::slow_down().replace_message(message))??;
