@@ -9,8 +9,7 @@
 //! - If a shard has several complete attempts, the one with the highest sequence number is used.
 //! - An incomplete attempt was never acknowledged, and its cells are garbage.
 //! - Bytes after the last record of a segment were never acknowledged and are cut off.
-//! - A segment with an unreadable block is never written again. The error may pass, and a write would have to read
-//!   the block.
+//! - A segment with an unreadable block is neither cut off nor continued, because a write would have to read the block.
 //!
 //! There is one exception for incomplete attempts. If the index was lost, an attempt may look incomplete only
 //! because one of its cells is damaged. Such an attempt becomes a shard with a missing cell if two conditions
@@ -89,6 +88,8 @@ pub struct RecoveryReport {
     /// Number of scanned bytes that belong to no valid record. They come from damage, or from writes that a
     /// crash cut short.
     pub skipped_bytes: u64,
+    /// Number of blocks and cells that were skipped because they cannot be read.
+    pub unreadable: u32,
 }
 
 /// Opens the index of a disk and brings it up to date. Blocks.
@@ -360,6 +361,7 @@ impl<'a> Recovery<'a> {
             let summary = scan(disk, seed, range, |record| {
                 completed.extend(self.add_record(range, record));
             })?;
+            self.report.unreadable += summary.unreadable;
             let is_readable = summary.unreadable == 0;
             if is_readable {
                 self.erase_torn_cells(number, &summary)?;

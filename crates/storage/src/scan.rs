@@ -4,6 +4,7 @@ use std::io;
 
 use cairn_erasure::frame::verify_frames;
 use cairn_runtime::io_fault::is_bad_block;
+use rustix::io::Errno;
 
 use crate::disk::Disk;
 use crate::record::{HEADER_LEN, Header, RecordKind, Seed, TABLE_LEN_MAX};
@@ -68,8 +69,8 @@ pub struct ScannedRecord<'a> {
 /// After invalid bytes, the scan continues in steps of 64 bytes until it finds a record again. User data is
 /// never mistaken for a record, because a secret binds records to disk and segment.
 ///
-/// A limited number of unreadable blocks is skipped too, also after `verify_from`: a power cut can leave the sector
-/// that was being written unreadable.
+/// A limited number of unreadable blocks is skipped too. After `verify_from`, the disk must name the medium as the
+/// cause: a mere `EIO` may pass, and no index has the acknowledged cells there.
 ///
 /// Cost: one read of 64 KiB per large record, and one pass over the data after `verify_from`.
 ///
@@ -125,7 +126,9 @@ pub fn scan_before(
             }
             Err(error) => {
                 summary.unreadable += 1;
-                if !is_bad_block(&error) || summary.unreadable > UNREADABLE_MAX {
+                let may_pass =
+                    at >= range.verify_from && Errno::from_io_error(&error) == Some(Errno::IO);
+                if !is_bad_block(&error) || may_pass || summary.unreadable > UNREADABLE_MAX {
                     return Err(error);
                 }
                 tracing::warn!(segment = range.segment, offset = at, %error, "skipped an unreadable block of a segment");

@@ -251,7 +251,7 @@ impl Shards {
             lacks_holes: OnceLock::new(),
         });
         core.update_gauges(space);
-        if is_list_lost {
+        if is_list_lost || recovered.report.unreadable > 0 {
             scrub::record_unlisted_damage(&core);
         }
         // An error has taken the disk out of service, or has stalled its index.

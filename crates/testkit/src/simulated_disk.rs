@@ -85,6 +85,8 @@ pub struct Faults {
     pub sync_fails: bool,
     /// Whether changes of segments and files block until this fault ends, as on a frozen file system.
     pub writes_hang: bool,
+    /// Whether reads without the cache fail with `EIO` too, as on a virtual disk or while a link is down.
+    pub hides_causes: bool,
     /// Whether every read of a segment fails.
     pub read_fails: bool,
     /// Segment and offset of a block of 4 KiB that cannot be read.
@@ -424,7 +426,10 @@ impl Disk for SimulatedDisk {
     fn read_medium(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
         // Without the page cache, Linux passes on the device's own error for a bad sector.
         let cached = match self.medium.read(segment, offset, len, 4096) {
-            Err(error) if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) => {
+            Err(error)
+                if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error())
+                    && !self.lock().faults.hides_causes =>
+            {
                 return Err(rustix::io::Errno::NODATA.into());
             }
             read => read?,

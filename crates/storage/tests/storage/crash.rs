@@ -468,6 +468,17 @@ async fn unreadable_block_costs_a_rebuilt_index_only_the_shard_on_it() {
         assert_eq!(store.list().await.len(), 12, "{name}");
         store.close();
     }
+
+    // An error that may pass must not hide the acknowledged writes at the end of a segment.
+    let found = Arc::new(disk.power_cut(dir.path().join("vague"), |_| 1));
+    found.set_faults(Faults {
+        bad_block: Some((last, 0)),
+        hides_causes: true,
+        ..Faults::default()
+    });
+    assert!(Store::try_open(found.clone()).is_err());
+    found.set_faults(Faults::default());
+    assert_eq!(Store::open(found).list().await.len(), 12);
 }
 
 #[tokio::test]
