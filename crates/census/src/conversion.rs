@@ -332,7 +332,7 @@ pub fn obstacle(layout: &Layout, shards: &ShardClient) -> Option<String> {
 pub fn pool_obstacle(layout: &Layout, shards: &ShardClient, pool: PoolId) -> Option<String> {
     let groups = layout.groups(layout.active_groups(pool));
     let mut members = groups.flat_map(|group| &group.members);
-    let disk = members.find(|disk| !shards.is_writable(**disk))?;
+    let disk = members.find(|disk| !shards.is_writable(**disk) || shards.is_doubtful(**disk))?;
     Some(format!("waiting until disk {disk} can be written to"))
 }
 

@@ -10,7 +10,7 @@ use cairn_types::cluster::{Disk, PlacementGroup, Pool, Profile};
 use cairn_types::id::{DiskId, NodeId, PoolId};
 use cairn_types::storage_class::StorageClass;
 
-use fallback_plan::TooFewLive;
+use fallback_plan::{FallbackPlan, TooFewLive};
 pub(crate) use ranking::Rankings;
 use ranking::{Candidates, Impairment, impairment};
 
@@ -120,7 +120,8 @@ impl DiskStates for cairn_cluster_client::ShardClient {
 /// all making the same choice. `draw` returns a random index below its argument.
 ///
 /// If no group has a write quorum of live members, the result is a fallback group over live disks, or the
-/// groups to create. If too few nodes are live for that, poorly spread groups become candidates too.
+/// groups to create. If too few nodes are live for that, poorly spread groups become candidates too. Doubtful
+/// disks count as live only if no fallback group does as well without them.
 ///
 /// Fallback groups have disks of the default class. If those are not live on two nodes, a pool on another class of
 /// disks goes on while a group has the write quorum of its profile.
@@ -155,13 +156,16 @@ pub(crate) fn choose(
             return Ok(Choice::Placement(own(quorum)));
         }
         let is_single = default_node_count(layout) <= 1;
-        let fallback = choose_fallback(layout, pool, disks, rankings, &mut draw);
+        let fallback = rankings.fallbacks.current(layout, pool, disks);
         let is_last_resort = rank.has_profile_quorum
             && !layout.disk_class_of(id).is_empty()
             && (fallback.is_err() || (is_single && quorum > pool.profile.write_quorum()));
+        let avoids_doubt =
+            !is_last_resort && fallback.as_ref().is_ok_and(|plan| !plan.has_doubtful_disks);
         match fallback {
+            _ if rank.writable >= quorum && !avoids_doubt => Ok(Choice::Placement(own(quorum))),
             _ if is_last_resort => Ok(Choice::Placement(own(pool.profile.write_quorum()))),
-            Ok(choice) => Ok(choice),
+            Ok(plan) => Ok(choose_fallback(layout, pool, disks, &plan, &mut draw)),
             Err(_) if is_single => Ok(Choice::Placement(own(quorum))),
             Err(TooFewLive(live)) => Err(NoPlacement::Nodes {
                 live,
@@ -178,17 +182,16 @@ fn choose_fallback(
     layout: &Layout,
     pool: &Pool,
     disks: &impl DiskStates,
-    rankings: &Rankings,
+    plan: &FallbackPlan,
     draw: &mut impl FnMut(usize) -> usize,
-) -> Result<Choice, TooFewLive> {
-    let plan = rankings.fallbacks.current(layout, pool, disks)?;
+) -> Choice {
     let drawn = plan.draws.get(draw(plan.draws.len().max(1)));
     let existing = drawn.and_then(|id| {
         let group = layout.placement_group(*id)?;
         let quorum = layout.write_quorum(plan.profile, &group.members);
         Some(placement(group, layout.pool(group.pool)?, quorum, disks))
     });
-    Ok(match existing {
+    match existing {
         Some(placement) if plan.lacking.is_empty() => Choice::Placement(placement),
         meanwhile => Choice::Fallback(NewFallback {
             profile: plan.profile,
@@ -196,7 +199,7 @@ fn choose_fallback(
             members: plan.lacking.clone(),
             meanwhile,
         }),
-    })
+    }
 }
 
 /// Returns the disks of the default class, which are the only ones for fallback groups.
@@ -217,7 +220,11 @@ fn placement(
     disks: &impl DiskStates,
 ) -> Placement {
     let members = group.members.iter();
-    let impairments: Vec<_> = members.map(|disk| impairment(disks, *disk)).collect();
+    // Doubt only affects the choice of the group.
+    let states = members.map(|disk| impairment(disks, *disk));
+    let impairments: Vec<_> = states
+        .map(|state| state.filter(|state| *state != Impairment::Doubtful))
+        .collect();
     let leaving_out = |least: Impairment| {
         let flags = impairments.iter().map(|state| *state >= Some(least));
         let flags: Vec<bool> = flags.collect();
@@ -231,7 +238,6 @@ fn placement(
         // If too few members are live for a write quorum, the write tries every disk, in case the known
         // states are outdated.
         unavailable: leaving_out(Impairment::Slow)
-            .or_else(|| leaving_out(Impairment::Doubtful))
             .or_else(|| leaving_out(Impairment::Unwritable))
             .unwrap_or_else(|| vec![false; group.members.len()]),
         spare_shards: quorum - pool.profile.k(),
@@ -272,6 +278,7 @@ mod tests {
 
     struct KnownStates {
         unavailable: Vec<u128>,
+        doubtful: Vec<u128>,
         slow: Vec<u128>,
         /// Live and available bytes by disk.
         space: HashMap<u128, (u64, u64)>,
@@ -299,8 +306,8 @@ mod tests {
             self.space.get(&disk.get()).map(|space| space.1)
         }
 
-        fn is_doubtful(&self, _: DiskId) -> bool {
-            false
+        fn is_doubtful(&self, disk: DiskId) -> bool {
+            self.doubtful.contains(&disk.get())
         }
 
         fn is_slow(&self, disk: DiskId) -> bool {
@@ -385,6 +392,7 @@ mod tests {
     fn unavailable(disks: impl IntoIterator<Item = u128>) -> KnownStates {
         KnownStates {
             unavailable: disks.into_iter().collect(),
+            doubtful: Vec::new(),
             slow: Vec::new(),
             space: HashMap::new(),
             lookups: Cell::new(0),
@@ -433,6 +441,28 @@ mod tests {
     }
 
     const WRITE_POOL: (PoolId, &str, bool) = (PoolId::new(1), "4+2", false);
+
+    #[test]
+    fn doubtful_disks_are_avoided_only_if_that_costs_no_protection() {
+        // Three nodes with two disks each, or one node with six.
+        let on_nodes = |node_of| cluster(&[WRITE_POOL], &[(1, (1..=6).collect())], node_of);
+        let machines = on_nodes(|disk| u64::try_from((disk - 1) % 6 / 2 + 1).unwrap());
+        let server = on_nodes(|_| 1);
+        for (layout, doubtful, uses_pool) in [
+            (&machines, vec![1, 2], false),
+            (&machines, vec![1, 2, 3, 4], true),
+            (&server, vec![1], true),
+        ] {
+            let known = KnownStates {
+                doubtful,
+                ..unavailable(7..=12)
+            };
+            match choose(layout, Standard, &known, |_| 0).unwrap() {
+                Choice::Placement(own) => assert!(uses_pool && own.unavailable == [false; 6]),
+                Choice::Fallback(new) => assert!(!uses_pool && disks_of(&new) == [3, 4, 5, 6]),
+            }
+        }
+    }
 
     #[test]
     fn without_a_write_quorum_a_fallback_group_over_live_nodes_is_needed() {

@@ -36,6 +36,7 @@ pub(super) struct FallbackPlan {
     pub(super) draws: Vec<PlacementGroupId>,
     /// Members of the groups that should be created.
     pub(super) lacking: Vec<Vec<DiskId>>,
+    pub(super) has_doubtful_disks: bool,
 }
 
 /// Error when too few nodes are live for a fallback group, or too few disks on a single node. It has their number.
@@ -86,7 +87,15 @@ impl FallbackPlans {
             return Ok(Arc::clone(plan));
         }
         let (profile, live) = choose_disks(layout, pool, &inputs)?;
-        let plan = Arc::new(plan_groups(layout, profile, &live));
+        let is_doubtful =
+            |one: &Candidate| inputs.impaired.get(&one.disk) == Some(&Impairment::Doubtful);
+        let (draws, lacking) = plan_groups(layout, profile, &live);
+        let plan = Arc::new(FallbackPlan {
+            profile,
+            draws,
+            lacking,
+            has_doubtful_disks: live.iter().any(is_doubtful),
+        });
         self.0.lock().insert(pool.id, (inputs, Arc::clone(&plan)));
         Ok(plan)
     }
@@ -160,7 +169,12 @@ fn protection(pool: &Pool, live: &[Candidate], is_single: bool) -> Option<(Profi
     Some(double.unwrap_or(mirror))
 }
 
-fn plan_groups(layout: &Layout, profile: Profile, live: &[Candidate]) -> FallbackPlan {
+/// Returns the fields `draws` and `lacking` of a plan.
+fn plan_groups(
+    layout: &Layout,
+    profile: Profile,
+    live: &[Candidate],
+) -> (Vec<PlacementGroupId>, Vec<Vec<DiskId>>) {
     let count = (live.len() * GROUPS_PER_DISK).div_ceil(profile.width());
     let ideal = plan(profile, live, count.min(IDEAL_GROUPS_MAX));
     let mut ideal = ideal.expect("the profile was chosen for these disks");
@@ -187,11 +201,7 @@ fn plan_groups(layout: &Layout, profile: Profile, live: &[Candidate]) -> Fallbac
     let as_set = |members: &[DiskId]| members.iter().copied().collect::<BTreeSet<_>>();
     let mut known: BTreeSet<_> = usable.iter().map(|group| as_set(&group.members)).collect();
     ideal.retain(|members| known.insert(as_set(members)));
-    FallbackPlan {
-        profile,
-        draws,
-        lacking: ideal,
-    }
+    (draws, ideal)
 }
 
 /// Replaces each ideal group, several times over, by the least loaded of the usable groups that share a disk with it.

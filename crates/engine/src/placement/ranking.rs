@@ -29,7 +29,7 @@ pub(super) struct Rank {
     /// Number of members that can be written to, and are not doubtful.
     live: usize,
     /// Number of members that can be written to.
-    writable: usize,
+    pub(super) writable: usize,
     /// Number of members that are not draining. A draining member still takes its shard.
     staying: usize,
 }

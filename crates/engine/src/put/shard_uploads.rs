@@ -104,6 +104,8 @@ struct ShardUpload {
     root: ShardRoot,
     /// Stream to the disk; `None` once the shard is left out of the write.
     stream: Option<UploadStream>,
+    /// `false` if the placement has left the shard out.
+    is_tried: bool,
     /// Reservation for the newest cell. It is alive only while that cell is in flight, so
     /// `leave_out_stalled` uses it to detect a stalled disk.
     in_flight: Weak<Reservation>,
@@ -143,6 +145,7 @@ impl<'a> ShardUploads<'a> {
                 disk,
                 root: ShardRoot::new(),
                 stream: (!is_unavailable).then(|| open_stream(shared, header)),
+                is_tried: !is_unavailable,
                 in_flight: Weak::new(),
             }
         });
@@ -341,7 +344,9 @@ impl<'a> ShardUploads<'a> {
         let error = self.no_quorum();
         let shards = &self.shared.shards;
         for upload in self.uploads.iter().filter(|_| !error.is_stale) {
-            if !succeeded.contains(&upload.shard) && shards.is_writable(upload.disk) {
+            // For a late disk, this renews the doubt about the others of its node.
+            let counts = shards.is_writable(upload.disk) || shards.is_late(upload.disk);
+            if upload.is_tried && !succeeded.contains(&upload.shard) && counts {
                 shards.report_late_write(upload.disk);
             }
         }
