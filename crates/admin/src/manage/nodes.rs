@@ -200,12 +200,12 @@ pub(crate) fn check_majority_without(
 ) -> Result<(), ChangeError> {
     for group in metadata.groups() {
         let voters = metadata.group(group).map_or(&[][..], |view| view.voters);
-        let up = voters.iter().filter(|voter| metadata.is_up(**voter));
+        let up = voters.iter().filter(|voter| metadata.is_well(**voter));
         let up = up.count();
         let all = voters.len();
         if voters.contains(&node.id) && up * 2 <= all {
             return Err(ChangeError::Refused(format!(
-                "only {up} of the {all} voters of group {group} are reachable, so it could not give up {}: start the others; \
+                "only {up} of the {all} voters of group {group} are reachable and well, so it could not give up {}: start or mend the others; \
                  if they are lost for good, run `cairn-cluster recover`",
                 node.name
             )));
@@ -217,7 +217,10 @@ pub(crate) fn check_majority_without(
             report.id != node.id && report.row.as_ref().is_some_and(|row| row.is_voter)
         })
         .collect();
-    let answering = rest.iter().filter(|report| report.replicas.is_ok()).count();
+    let answering = rest
+        .iter()
+        .filter(|report| metadata.is_well(report.id))
+        .count();
     if !node.is_voter || rest.is_empty() || answering * 2 > rest.len() {
         return Ok(());
     }

@@ -85,6 +85,12 @@ pub enum NodeError {
     /// The node is not in the client's list.
     #[error("unknown metadata node")]
     Unknown,
+    /// The node has no status, because its disk hangs.
+    #[error("the disk of {directory} hangs")]
+    DiskHangs {
+        /// Directory of the node.
+        directory: String,
+    },
     /// The node was not reached, did not reply in time, or refused the request.
     #[error("{reason}")]
     Failed {
@@ -114,7 +120,13 @@ impl MetaClient {
         Box::pin(async move {
             let mut stub = self.stub_of(node)?;
             let call = stub.status(with_timeout(StatusRequest {}, STATUS_TIMEOUT));
-            let status = reply(call, STATUS_TIMEOUT).await?.into_inner();
+            let status = match tokio::time::timeout(STATUS_TIMEOUT, call).await {
+                Ok(Err(status)) if status.code() == tonic::Code::Aborted => {
+                    let directory = status.message().to_owned();
+                    return Err(NodeError::DiskHangs { directory });
+                }
+                result => unwrap_reply(result)?.into_inner(),
+            };
             let replicas = status.groups.into_iter().map(replica_status);
             let ill_nodes = status.ill_nodes.iter();
             let ill_nodes = ill_nodes.map(|ill| (NodeId::new(ill.node), ill.illness()));
@@ -191,8 +203,14 @@ async fn reply<T>(
     call: impl Future<Output = Result<Response<T>, Status>>,
     timeout: Duration,
 ) -> Result<Response<T>, NodeError> {
+    unwrap_reply(tokio::time::timeout(timeout, call).await)
+}
+
+fn unwrap_reply<T>(
+    result: Result<Result<T, Status>, tokio::time::error::Elapsed>,
+) -> Result<T, NodeError> {
     let failed = |reason: String| NodeError::Failed { reason };
-    match tokio::time::timeout(timeout, call).await {
+    match result {
         Err(_) => Err(failed("no reply in time".to_owned())),
         Ok(Ok(response)) => Ok(response),
         Ok(Err(status)) => Err(failed(status.message().to_owned())),

@@ -285,8 +285,7 @@ impl Meta for MetadataService {
         let node = &self.node;
         // Most parts are read from the disk, and callers would take a missing backup for one that is turned off.
         if node.health().is_disk_late() {
-            let dir = node.dir().display();
-            return Err(Status::unavailable(format!("{dir} does not respond")));
+            return Err(Status::aborted(node.dir().to_string_lossy()));
         }
         let groups = node.groups();
         let statuses = groups.iter().map(|group| group.status());

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use cairn_admin_api::status::STATUS_TIMEOUT;
 use cairn_admin_api::units::name_order;
+use cairn_cluster_client::meta::{MetaIllness, NodeError};
 use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{MetaClient, WorkRecords};
 use cairn_types::cluster::ChosenVoters;
@@ -39,6 +40,7 @@ pub fn query_meta_nodes<'a>(
             .collect();
         let reports = nodes.into_iter().zip(statuses).map(|((id, row), status)| {
             let reported = status.as_ref().ok();
+            let hangs = matches!(status, Err(NodeError::DiskHangs { .. }));
             MetaNodeReport {
                 id,
                 row,
@@ -49,7 +51,7 @@ pub fn query_meta_nodes<'a>(
                 alerts: reported.and_then(|status| serde_json::from_slice(&status.alerts).ok()),
                 settings: reported.and_then(|status| serde_json::from_slice(&status.settings).ok()),
                 scrub: reported.and_then(|status| status.scrub.clone()),
-                illness: illnesses.get(&id).copied(),
+                illness: (hangs.then_some(MetaIllness::DiskHangs)).or(illnesses.get(&id).copied()),
                 replicas: status.map(|status| status.replicas),
             }
         });

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_admin_api::status::{Finding, FindingKind, Subject};
-use cairn_cluster_client::meta::MetaIllness;
+use cairn_cluster_client::meta::{MetaIllness, NodeError};
 use cairn_types::cluster::{ChosenVoters, ReplicaState};
 use cairn_types::id::{GroupId, NodeId};
 
@@ -58,11 +58,11 @@ fn describe_illness(report: &MetaNodeReport, illness: MetaIllness) -> Option<Fin
     let node = format!("{} at {address}", report.title());
     let (cause, cure) = match illness {
         MetaIllness::DiskHangs => {
-            let directory = report.disk.as_ref().map(|disk| &disk.directory);
-            // While the disk is late, the node's error has the directory.
-            let error = report.replicas.as_ref().err().map(ToString::to_string);
-            let place =
-                (directory.cloned().or(error)).map_or_default(|place| format!(" ({place})"));
+            let directory = match &report.replicas {
+                Err(NodeError::DiskHangs { directory }) => Some(directory),
+                _ => report.disk.as_ref().map(|disk| &disk.directory),
+            };
+            let place = directory.map_or_default(|directory| format!(" ({directory})"));
             (
                 format!("the disk of {node} hangs{place}"),
                 "check `dmesg`, SMART and the load of that disk; if it is broken, replace the node",
