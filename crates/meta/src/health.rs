@@ -141,7 +141,18 @@ impl Health {
         }
     }
 
-    /// Records the report in a peer's request or response.
+    /// Records the report in a peer's request. Its arrival ends the delay of the peer's calls.
+    pub(crate) fn record_request(&self, peer: u64, health: NodeHealth) {
+        self.record_report(
+            peer,
+            NodeHealth {
+                call_delay_ms: 0,
+                ..health
+            },
+        );
+    }
+
+    /// Records the report in a peer's response.
     pub(crate) fn record_report(&self, peer: u64, health: NodeHealth) {
         let now = self.clock.monotonic();
         let mut state = self.state.lock();

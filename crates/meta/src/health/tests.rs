@@ -34,7 +34,7 @@ impl Nodes {
                 for (to, receiver) in (0..).zip(&self.all).filter(|(to, _)| *to != from) {
                     caller.record_call(to);
                     if can_call(from, to) {
-                        receiver.record_report(from, caller.report_to(to));
+                        receiver.record_request(from, caller.report_to(to));
                         caller.record_response(to);
                         caller.record_report(to, receiver.report_to(from));
                     }

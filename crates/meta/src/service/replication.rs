@@ -182,7 +182,7 @@ impl Raft for RaftService {
         let (caller, request) = self.admit(request)?;
         let from = claimed_node(&caller).map_or(0, NodeId::get);
         let health = request.health.map(|report| {
-            self.node.health().record_report(from, report);
+            self.node.health().record_request(from, report);
             self.node.health().report_to(from)
         });
         let idle_groups = request.idle_groups.into_iter();
