@@ -39,7 +39,7 @@ const NO_ERROR: &str = "the text is no error";
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("meta/src/damage.rs", "Corruption: ", "openraft passes on only the text of an error of RocksDB"),
     ("meta/src/database.rs", "No such file", ROCKSDB),
-    ("runtime/src/io_fault.rs", "message.rfind(text)", ROCKSDB),
+    ("runtime/src/io_fault.rs", " (os error", ROCKSDB),
     ("runtime/src/io_fault.rs", "message.ends_with(meaning)", REPETITION),
     ("storage/src/index.rs", "ErrorKind::IOError", ROCKSDB),
     ("config/src/settings.rs", "expected ", PARSER),

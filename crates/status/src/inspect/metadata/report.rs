@@ -85,7 +85,7 @@ impl MetadataReport {
         self.nodes.iter().all(|report| report.row.is_none())
     }
 
-    /// Returns whether a node runs: it has responded, or has told a peer that it is ill.
+    /// Returns whether a node runs: it has responded, or is known to be ill.
     pub fn is_up(&self, node: NodeId) -> bool {
         let mut nodes = self.nodes.iter().filter(|report| report.id == node);
         nodes.any(|report| report.replicas.is_ok() || report.illness.is_some())
