@@ -133,6 +133,8 @@ class IllRow:
         result.report(f"of these, after the first {ONSET_SECONDS} s: {load.due(start + ONSET_SECONDS, end)}")
         result.report(f"of these, after the cure: {load.due(end)}")
         claims.judge(result, watch.between(start, end), start)
+        if self.is_one_server:
+            judge_copies(result, watch.between(start, end)[-1], claims.names)
         judge_leaders(result, [watch.samples[0], *watch.between(start, end)], machine)
         judge_recovery(result, recovery_seconds, watch.samples[-1])
         return load.due(start + ONSET_SECONDS, end)
@@ -206,6 +208,13 @@ def judge_recovery(result: Result, seconds: float | None, last: Sample) -> None:
         result.report(f"not healthy {RECOVERY_TIMEOUT_SECONDS} s after the cure: {problems}", is_met=False)
     else:
         result.report(f"healthy {seconds:.0f} s after the cure")
+
+
+def judge_copies(result: Result, last: Sample, names: Sequence[str]) -> None:
+    """A server whose supervisor waits for the hung disk keeps showing the copy of the metadata on it."""
+    holders = [one["path"] for one in last.status["server"]["directories"] if one["has_metadata"]]
+    if any(Path(path).is_relative_to(name) for path in holders for name in names):
+        result.report("the status still counts the copy of the metadata on the ill disk", is_met=False)
 
 
 def judge_leaders(result: Result, samples: Sequence[Sample], machine: Machine) -> None:

@@ -230,7 +230,9 @@ impl Directories {
 
     /// Returns the paths of the disks in the responsive directories.
     fn disk_paths(&self) -> impl Iterator<Item = PathBuf> {
-        let data = self.responsive().filter(|one| !one.is_for_metadata);
+        let data = self
+            .responsive()
+            .filter(|one| !one.is_for_metadata && !self.hangs(one));
         data.map(Directory::disk_path)
     }
 
@@ -270,10 +272,12 @@ impl Directories {
     }
 
     /// Returns the number of metadata replicas that may share their free space with `part`, which is the path
-    /// of a replica or a disk.
+    /// of a replica or a disk. Blocks, but not on a directory that is known to hang.
     pub(crate) fn replicas_beside(&self, part: &Path) -> u64 {
         let own = Medium::of(part).unwrap_or_default();
-        let places = self.for_metadata().filter(|one| one.is_present());
+        let places = self
+            .for_metadata()
+            .filter(|one| one.is_present() && !self.hangs(one));
         let media = places.filter_map(|one| Medium::of(&one.path));
         let beside = media.filter(|one| one.shares_space_with(&own)).count();
         beside.min(replica_count(self.for_metadata().count())) as u64

@@ -26,7 +26,8 @@ pub fn expand_all(paths: &[PathBuf]) -> Result<Vec<PathBuf>> {
     let mut directories = Vec::new();
     for path in paths {
         match path.to_str() {
-            Some(typed) if !path.exists() => {
+            // The directory of a plain path may hang.
+            Some(typed) if typed.contains('{') && !path.exists() => {
                 directories.extend(expand(typed)?.into_iter().map(PathBuf::from));
             }
             _ => directories.push(path.clone()),
