@@ -6,7 +6,7 @@ use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use cairn_cluster_client::TopologyCache;
-use cairn_cluster_client::shards::SharedDisk;
+use cairn_cluster_client::shards::{LATE_GRACE, SharedDisk};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{Metrics, Mutex, SharedClock, Tasks};
 use cairn_types::cluster::DiskHealth;
@@ -278,6 +278,18 @@ impl Storage {
     /// Whether the label or the index of a disk is still being read.
     pub fn is_opening(&self) -> bool {
         self.slots().iter().any(|slot| slot.is_opening())
+    }
+
+    /// Whether a disk is late or hung, and has not been given up as failed yet. Does not block.
+    pub fn has_late_disk(&self) -> bool {
+        let mut disks = self
+            .slots()
+            .into_iter()
+            .filter_map(|slot| slot.shards().ok());
+        disks.any(|disk| {
+            let is_late = disk.is_hung() || disk.delay() >= LATE_GRACE;
+            is_late && disk.health().0 != DiskHealth::Failed
+        })
     }
 
     /// Returns the switch that makes the gRPC service reject new shards.

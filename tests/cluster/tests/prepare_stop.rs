@@ -57,6 +57,35 @@ fn storage_nodes_take_turns_and_get_no_new_shards() {
     assert_exit(&waited, 0, &format!("{first} is starting"));
     let got = runtime.block_on(client.get(&bucket, "key")).unwrap();
     assert!(got.status == 200 && got.body == body, "{}", got.status);
+
+    // A node whose disk hangs counts as absent. Reading a pipe blocks, and a node reads its labels every few seconds.
+    let label = cluster.description().process("storage-4").data[0].join("label");
+    let shell = |script| {
+        Command::new("sh")
+            .args(["-ec", script])
+            .arg(&label)
+            .status()
+    };
+    assert!(
+        shell(r#"ln "$0" "$0.kept"; mkfifo "$0.pipe"; mv "$0.pipe" "$0""#)
+            .unwrap()
+            .success()
+    );
+    assert!(wait::until(TIMEOUT, || {
+        prepare_stop(&cluster, second, &["--cancel"])
+            .output()
+            .unwrap();
+        let output = prepare_stop(&cluster, second, &["--timeout", "1s"])
+            .output()
+            .unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        output.status.code() == Some(2) && text.contains("storage-4 is starting, or is ill")
+    }));
+    assert!(
+        shell(r#"exec 3<>"$0"; mv "$0.kept" "$0"; cat "$0" >&3"#)
+            .unwrap()
+            .success()
+    );
     cluster.finish(&[]);
 }
 

@@ -163,7 +163,8 @@ async fn join(
     let admin = process.start_admin(super::Role::Meta, &services, keeper, tasks);
     process.console.open(admin.clone());
     restoring::start_job(process, &clients, meta, tasks).await?;
-    turns.set_in_service();
+    let judged = Arc::downgrade(meta);
+    turns.set_in_service(move || judged.upgrade().is_some_and(|meta| meta.is_ill()));
     let voters = Neighborhood::Voters(clients.meta.clone());
     let neighbors = Neighbors::new(
         meta.node(),

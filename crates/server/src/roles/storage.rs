@@ -239,7 +239,12 @@ async fn enter_service(storage: Arc<Storage>, turns: TurnsService) {
         tokio::time::sleep(OPENING_INTERVAL).await;
     }
     tokio::time::sleep(NOTICE_GRACE).await;
-    turns.set_in_service();
+    let judged = Arc::downgrade(&storage);
+    turns.set_in_service(move || {
+        judged
+            .upgrade()
+            .is_some_and(|storage| storage.has_late_disk())
+    });
 }
 
 /// Opens the disks. Each comes into service in the background, as soon as its index is open.

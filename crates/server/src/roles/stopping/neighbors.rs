@@ -290,7 +290,7 @@ fn condition(response: Option<&GetTurnResponse>, is_lagging: bool) -> Condition 
         return absent("is down");
     };
     match response.phase() {
-        Phase::Starting => absent("is starting"),
+        Phase::Starting => absent("is starting, or is ill"),
         Phase::Stopping => absent("is stopping"),
         Phase::Claiming => Condition::Claiming,
         Phase::Serving | Phase::Waiting if is_lagging => absent("has not caught up"),

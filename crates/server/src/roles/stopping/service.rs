@@ -20,7 +20,8 @@ pub(in crate::roles) struct TurnsService {
 }
 
 struct NodeFacts {
-    is_in_service: bool,
+    /// `None` while the node starts.
+    is_ill: Option<Box<dyn Fn() -> bool + Send>>,
     /// Monotonic time of the last call from a gateway, or of the start of the node.
     gateway_called_at: Duration,
     absences: Vec<Absence>,
@@ -30,7 +31,7 @@ impl TurnsService {
     /// Creates the service, which reports the node as starting until `set_in_service` is called.
     pub(in crate::roles) fn new(stop: &Stop) -> Self {
         let facts = NodeFacts {
-            is_in_service: false,
+            is_ill: None,
             gateway_called_at: stop.clock.monotonic(),
             absences: Vec::new(),
         };
@@ -56,9 +57,9 @@ impl TurnsService {
         }
     }
 
-    /// Reports from now on that the cluster can rely on this node while another one stops.
-    pub(in crate::roles) fn set_in_service(&self) {
-        self.facts.lock().is_in_service = true;
+    /// Reports from now on that the cluster can rely on this node while another one stops, unless it `is_ill`.
+    pub(in crate::roles) fn set_in_service(&self, is_ill: impl Fn() -> bool + Send + 'static) {
+        self.facts.lock().is_ill = Some(Box::new(is_ill));
     }
 
     /// Returns the time since the last call from a gateway, or since the start of the node.
@@ -86,10 +87,11 @@ impl Turns for TurnsService {
         let preparation = self.stop.progress.borrow().preparation.clone();
         let gateway_idle_ms = cairn_runtime::millis(self.gateway_idle());
         let facts = self.facts.lock();
+        let is_unfit = facts.is_ill.as_ref().is_none_or(|is_ill| is_ill());
         let phase = match preparation.as_ref().map(|preparation| preparation.step) {
             Some(Step::Draining | Step::Prepared) => Phase::Stopping,
             Some(Step::Claiming) => Phase::Claiming,
-            Some(Step::Waiting) | None if !facts.is_in_service => Phase::Starting,
+            Some(Step::Waiting) | None if is_unfit => Phase::Starting,
             Some(Step::Waiting) => Phase::Waiting,
             None => Phase::Serving,
         };
