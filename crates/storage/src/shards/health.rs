@@ -117,7 +117,11 @@ impl Shards {
         let now = self.core.clock.monotonic();
         let is_stuck = delay >= HUNG_GRACE && condition.is_stuck(now, delay);
         let disk = self.core.label.disk;
-        match condition.record(now, is_stuck || is_late(delay, HUNG_GRACE, others)) {
+        let change = condition.record(now, is_stuck || is_late(delay, HUNG_GRACE, others));
+        if change.is_some() && self.out_of_service().is_none() {
+            (self.core.metrics.in_service).set(i64::from(!condition.is_ill()));
+        }
+        match change {
             Some(Change::FellIll) => tracing::warn!(%disk, ?delay, "disk hangs"),
             Some(Change::Recovered) => tracing::info!(%disk, "disk has recovered from a hang"),
             None => {}

@@ -33,10 +33,12 @@ pub(crate) enum AddError {
     #[error("{0}: the directory holds disk {1}; replace the medium, or empty the directory")]
     NotEmpty(PathBuf, DiskId),
     #[error(
-        "{0}: the disk is still in service; drain and remove it, or take out the medium, before you replace it"
+        "{0}: the disk is still in service; drain and remove it, or take out the medium, before you replace it; a disk that hangs can be replaced after two minutes"
     )]
     InService(PathBuf),
-    #[error("{0}: the disk in this directory is being opened or closed, or hangs; try again later")]
+    #[error(
+        "{0}: the disk in this directory is being opened or closed, or hangs; try again later, or mount the new disk elsewhere"
+    )]
     Busy(PathBuf),
     #[error("{0}: {1}")]
     Failed(PathBuf, OutOfService),
@@ -297,7 +299,7 @@ fn check_place(path: &Path, must_be_empty: bool) -> Result<Option<DiskId>, AddEr
 
 /// Updates the health of a disk, whose medium may have been exchanged since the last periodic check.
 async fn check_now(slot: &DiskSlot) {
-    if let Ok(shards) = slot.shards() {
+    if let Some(shards) = slot.shards().ok().filter(|shards| !shards.is_hung()) {
         // A failure is recorded in the disk's health, and a disk that hangs keeps its health.
         let _ = tokio::time::timeout(DISK_TIMEOUT, shards.check()).await;
     }

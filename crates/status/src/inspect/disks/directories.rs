@@ -54,7 +54,9 @@ pub(crate) fn check(server: Option<&ServerStatus>, disks: &[DiskStatus]) -> Vec<
 
 fn ill_metadata(directory: &DirectoryStatus) -> Finding {
     let path = &directory.path;
-    let cause = format!("the disk of {path} hangs, with a copy of the metadata");
+    let cause = format!(
+        "the copy of the metadata in {path} is ill, because its disk hangs or has just done so"
+    );
     FindingKind::MetaNodeIll
         .about(Subject::Place(path.clone()), cause)
         .cure("check `dmesg`, SMART and the load of that disk; if it is broken, replace it")

@@ -1,12 +1,14 @@
 //! State and problems of storage nodes, disks and pools. Does no I/O.
 
+use std::time::Duration;
+
 use cairn_admin_api::printable::quote;
 use cairn_admin_api::status::{
     DirectoryStatus, DiskStateName, DiskStatus, Finding, FindingKind, NodeRole, NodeState,
     NodeStatus, PoolStatus, ServerStatus, ServiceState, Sharing, Subject,
 };
 use cairn_admin_api::units::counted;
-use cairn_cluster_client::shards::DiskSummary;
+use cairn_cluster_client::shards::{DiskSummary, LATE_GRACE};
 use cairn_types::cluster::{Disk, DiskCondition, PlacementGroup, StorageNode};
 use cairn_types::id::DiskId;
 
@@ -249,8 +251,8 @@ impl<'a> StorageReport<'a> {
             recorded_path: site.map_or_default(|site| site.path.clone()),
             devices: devices.map(Into::into).collect(),
         };
-        if summary.is_some_and(|summary| summary.is_hung) {
-            self.findings.push(self.hung(&status, &loss));
+        if let Some(summary) = summary.filter(|summary| summary.is_hung) {
+            self.findings.push(self.hung(&status, summary.delay, &loss));
         } else if state == ServiceState::OutOfService {
             self.findings.push(self.out_of_service(&status, &loss));
         }
@@ -345,7 +347,7 @@ impl<'a> StorageReport<'a> {
         )
     }
 
-    fn hung(&self, disk: &DiskStatus, loss: &str) -> Finding {
+    fn hung(&self, disk: &DiskStatus, delay: Duration, loss: &str) -> Finding {
         let id = disk.disk;
         let name = self.name_of(id, &disk.node);
         let path = self.directory_of(id).map_or(&disk.path, |one| &one.path);
@@ -353,14 +355,20 @@ impl<'a> StorageReport<'a> {
             Some(_) => String::new(),
             None => format!(" on the machine of {}", disk.node),
         };
+        if delay < LATE_GRACE {
+            let cause = format!("{name} has hung, and responds again{loss}");
+            return FindingKind::DiskOutOfService.about(id, cause).cure(format!(
+                "wait: it returns by itself within three minutes; look for the cause in `dmesg`{machine}"
+            ));
+        }
         let cause = format!("{name} hangs ({}){loss}", disk.reason);
-        FindingKind::DiskOutOfService.about(id, cause).cure_with(
-            format!(
-                "check `dmesg` and the device, cable and mount of {path}{machine}; the disk returns by itself once \
-                 it responds; {IN_PLACE}"
-            ),
-            format!("cairn admin disk replace {}", self.target_of(id)),
-        )
+        // A hung disk cannot be closed, so no other disk can take its path.
+        FindingKind::DiskOutOfService.about(id, cause).cure(format!(
+            "check `dmesg` and the device, cable and mount of {path}{machine}; the disk returns by itself once it \
+             responds; if it has hung for two minutes, you can mount an empty disk at another path, and run \
+             `cairn admin disk replace {} --path DIRECTORY`",
+            self.target_of(id)
+        ))
     }
 
     /// For a missing disk of a single server, returns a directory without a readable label that may hold the disk, and

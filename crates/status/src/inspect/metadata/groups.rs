@@ -24,7 +24,7 @@ pub(crate) fn check(
     let data = layout.topology().data_groups.iter().zip(pending);
     let data = data.map(|(group, pending)| (*group, pending.is_some(), pending));
     for (group, is_led, pending) in std::iter::once(root).chain(data) {
-        let leader = if is_led {
+        let leader = if is_led && !metadata.is_stalled(group) {
             // If no node claims to lead, the leader is the node that last answered this process's requests.
             let claimed = metadata.group(group).and_then(|view| view.leader);
             claimed.or_else(|| meta.leader(group))
@@ -68,7 +68,7 @@ fn no_leader(group: GroupId, layout: &Layout) -> Finding {
         format!("group {group} has no reachable leader, so its buckets are unavailable")
     };
     about(cause).cure(
-        "start the metadata nodes that are down; if most have lost their files, see the manual's page on emergencies",
+        "start the metadata nodes that are down, and mend those that are ill; if most have lost their files, see the manual's page on emergencies",
     )
 }
 

@@ -65,7 +65,7 @@ fn describe_illness(report: &MetaNodeReport, illness: MetaIllness) -> Option<Fin
             let place = directory.map_or_default(|directory| format!(" ({directory})"));
             (
                 format!("the disk of {node} hangs{place}"),
-                "check `dmesg`, SMART and the load of that disk; if it is broken, replace the node",
+                "check `dmesg`, SMART and the load of that disk; if it is broken, stop the node, and start it with an empty directory on another disk, provided that most other nodes are well",
             )
         }
         MetaIllness::CannotBeCalled => (

@@ -97,6 +97,20 @@ impl MetadataReport {
         nodes.any(|report| report.id == node && report.is_well())
     }
 
+    /// Returns whether a group cannot commit because disks of its voters hang. Its leader may still serve reads.
+    pub(crate) fn is_stalled(&self, group: GroupId) -> bool {
+        let voters = self.group(group).map_or(&[][..], |view| view.voters);
+        let voting = self
+            .nodes
+            .iter()
+            .filter(|report| voters.contains(&report.id));
+        let errors: Vec<_> = voting
+            .filter_map(|report| report.replicas.as_ref().err())
+            .collect();
+        let hangs = |error: &&NodeError| matches!(error, NodeError::DiskHangs { .. });
+        errors.iter().any(hangs) && errors.len() * 2 >= voters.len()
+    }
+
     /// Returns the name of a node.
     pub fn name(&self, node: NodeId) -> String {
         let report = self.nodes.iter().find(|report| report.id == node);
@@ -234,6 +248,27 @@ pub(super) fn default_name(node: NodeId) -> String {
 mod tests {
     use super::example::{GROUP, replica, report};
     use super::*;
+
+    #[test]
+    fn group_is_stalled_if_hung_disks_leave_it_no_majority() {
+        let hung = |id| MetaNodeReport {
+            replicas: Err(NodeError::DiskHangs {
+                directory: String::new(),
+            }),
+            ..report(id, None)
+        };
+        let well = |id| report(id, Some(replica("follower", 3, 9, &[1, 2, 3])));
+        for (nodes, expected) in [
+            ([well(1), well(2), hung(3)], false),
+            ([well(1), hung(2), hung(3)], true),
+            ([well(1), report(2, None), hung(3)], true),
+        ] {
+            assert_eq!(
+                MetadataReport::new(nodes.into()).is_stalled(GROUP),
+                expected
+            );
+        }
+    }
 
     #[test]
     fn leader_is_the_node_that_claims_it_in_the_newest_term() {
