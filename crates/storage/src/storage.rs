@@ -6,7 +6,7 @@ use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use cairn_cluster_client::TopologyCache;
-use cairn_cluster_client::shards::{LATE_GRACE, SharedDisk};
+use cairn_cluster_client::shards::{HUNG_GRACE, SharedDisk};
 use cairn_runtime::jobs::{DiskNeed, Interval, Job, NoGroups, Outcome};
 use cairn_runtime::{Metrics, Mutex, SharedClock, Tasks};
 use cairn_types::cluster::DiskHealth;
@@ -280,15 +280,15 @@ impl Storage {
         self.slots().iter().any(|slot| slot.is_opening())
     }
 
-    /// Whether a disk is late or hung, and has not been given up as failed yet. Does not block.
-    pub fn has_late_disk(&self) -> bool {
+    /// Whether a disk hangs or has just done so, and has not been given up as failed yet. Does not block.
+    pub fn has_hung_disk(&self) -> bool {
         let mut disks = self
             .slots()
             .into_iter()
             .filter_map(|slot| slot.shards().ok());
         disks.any(|disk| {
-            let is_late = disk.is_hung() || disk.delay() >= LATE_GRACE;
-            is_late && disk.health().0 != DiskHealth::Failed
+            let hangs = disk.is_hung() || disk.delay() >= HUNG_GRACE;
+            hangs && disk.health().0 != DiskHealth::Failed
         })
     }
 

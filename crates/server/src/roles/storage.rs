@@ -243,7 +243,7 @@ async fn enter_service(storage: Arc<Storage>, turns: TurnsService) {
     turns.set_in_service(move || {
         judged
             .upgrade()
-            .is_some_and(|storage| storage.has_late_disk())
+            .is_some_and(|storage| storage.has_hung_disk())
     });
 }
 

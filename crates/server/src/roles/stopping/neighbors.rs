@@ -93,6 +93,8 @@ struct Observation {
     channel: Option<Channel>,
     /// Whether this process has ever found the neighbor available.
     was_available: bool,
+    /// Whether the neighbor was starting or ill at the last survey.
+    was_unfit: bool,
     /// Monotonic time of the last survey, and the duration of the neighbor's absence at that time. `None` if
     /// the neighbor was available.
     absence: Option<(Duration, Duration)>,
@@ -217,6 +219,7 @@ impl Neighbors {
                 .or_insert_with(|| Observation {
                     channel: self.dialer.connect_node(role, node.id, &node.address).ok(),
                     was_available: false,
+                    was_unfit: false,
                     absence: None,
                 });
             let channel = observation.channel.clone();
@@ -232,6 +235,7 @@ impl Neighbors {
         for (node, response) in registrations.into_iter().zip(&responses) {
             let mut condition = condition(response.as_ref(), lagging.contains(&node.id));
             let observation = self.known.get_mut(&node).expect("inserted above");
+            observation.record_phase(response.as_ref().map(GetTurnResponse::phase));
             if let Condition::Absent { duration, .. } = &mut condition {
                 *duration = observation.record_absence(now, longest_absence(&reported, &node));
                 absences.push(Absence {
@@ -267,6 +271,16 @@ impl Neighbors {
 }
 
 impl Observation {
+    /// Records the phase of the neighbor; `None` if it is down. An ill node still serves, so its stop begins a new
+    /// absence, for which the others wait.
+    fn record_phase(&mut self, phase: Option<Phase>) {
+        let is_unfit = phase == Some(Phase::Starting);
+        if std::mem::replace(&mut self.was_unfit, is_unfit) && !is_unfit {
+            self.was_available = true;
+            self.absence = None;
+        }
+    }
+
     /// Records that the neighbor is absent, and returns for how long it has been. `reported` is the duration
     /// according to other nodes. It counts only if the absence is older than this process.
     fn record_absence(&mut self, now: Duration, reported: Duration) -> Duration {
@@ -403,4 +417,33 @@ fn sharing_a_group(layout: &Layout, me: NodeId) -> Vec<Registration> {
             address: node.address.clone(),
         })
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stop_of_an_ill_neighbor_begins_a_new_absence() {
+        let mut observation = Observation {
+            channel: None,
+            was_available: false,
+            was_unfit: false,
+            absence: None,
+        };
+        let phases = [
+            Some(Phase::Starting),
+            Some(Phase::Starting),
+            Some(Phase::Stopping),
+            None,
+        ];
+        let minutes = (0..).zip(phases).map(|(minute, phase)| {
+            observation.record_phase(phase);
+            observation
+                .record_absence(Duration::from_mins(minute), Duration::ZERO)
+                .as_secs()
+                / 60
+        });
+        assert_eq!(minutes.collect::<Vec<_>>(), [0, 1, 0, 1]);
+    }
 }
