@@ -13,7 +13,7 @@ use cairn_cluster_client::topology::Layout;
 use cairn_cluster_client::{Blobs, MutateError, QueryError, ShardClient, WorkRecords};
 use cairn_runtime::random;
 use cairn_types::cluster::PlacementGroup;
-use cairn_types::id::{BlobId, GroupId, PlacementGroupId, PoolId};
+use cairn_types::id::{BlobId, DiskId, GroupId, PlacementGroupId, PoolId};
 use cairn_types::namespace::data::BlobEntry;
 use cairn_types::storage_class::StorageClass;
 use cairn_types::time::Timestamp;
@@ -330,9 +330,22 @@ pub fn obstacle(layout: &Layout, shards: &ShardClient) -> Option<String> {
 
 /// Returns the reason why no blob may be converted to this pool now, if there is one.
 pub fn pool_obstacle(layout: &Layout, shards: &ShardClient, pool: PoolId) -> Option<String> {
-    let groups = layout.groups(layout.active_groups(pool));
-    let mut members = groups.flat_map(|group| &group.members);
-    let disk = members.find(|disk| !shards.is_writable(**disk) || shards.is_doubtful(**disk))?;
+    let mut groups = layout.groups(layout.active_groups(pool));
+    let profile = layout.pool(pool)?.profile;
+    let find_obstacle = |members: &[DiskId]| {
+        let doubtful = members
+            .iter()
+            .filter(|disk| shards.is_doubtful(**disk))
+            .count();
+        // The copy would then go to a fallback group.
+        let lacks_quorum =
+            doubtful > 0 && members.len() - doubtful < layout.write_quorum(profile, members);
+        let is_obstacle = |disk: &DiskId| {
+            !shards.is_writable(*disk) || (lacks_quorum && shards.is_doubtful(*disk))
+        };
+        members.iter().copied().find(is_obstacle)
+    };
+    let disk = groups.find_map(|group| find_obstacle(&group.members))?;
     Some(format!("waiting until disk {disk} can be written to"))
 }
 
