@@ -86,7 +86,8 @@ fn storage_nodes_take_turns_and_get_no_new_shards() {
             .unwrap()
             .success()
     );
-    cluster.finish(&[]);
+    // If two reads have waited, one has found the pipe empty.
+    cluster.finish(&["the label is damaged"]);
 }
 
 #[test]

@@ -259,14 +259,11 @@ mod tests {
         };
         let well = |id| report(id, Some(replica("follower", 3, 9, &[1, 2, 3])));
         for (nodes, expected) in [
-            ([well(1), well(2), hung(3)], false),
-            ([well(1), hung(2), hung(3)], true),
-            ([well(1), report(2, None), hung(3)], true),
+            (vec![well(1), well(2), hung(3)], false),
+            (vec![well(1), hung(2), hung(3)], true),
+            (vec![well(1), report(2, None), hung(3)], true),
         ] {
-            assert_eq!(
-                MetadataReport::new(nodes.into()).is_stalled(GROUP),
-                expected
-            );
+            assert_eq!(MetadataReport::new(nodes).is_stalled(GROUP), expected);
         }
     }
 
